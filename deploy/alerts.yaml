@@ -109,6 +109,23 @@ groups:
           summary: "{{ $labels.server_id }}: consumers make no progress"
           description: Make sure that their clients are running and acknowledge messages.
 
+      - alert: MidgeConsumerBlockedByRetries
+        expr: sum by (job, server_id) (midge_diagnostics{check="retries_block_consumer"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: delayed retries fill max_ack_pending, so other messages wait"
+          description: Run midge doctor to find the consumers. Raise max_ack_pending, or limit the retries.
+
+      # Only the meta leader reports this check, so the rule must outlast a change of leader.
+      - alert: MidgeReplicasShareHost
+        expr: sum by (job) (midge_diagnostics{check="replicas_share_host"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Replicas of a stream share one host, although other hosts have room
+          description: Run midge doctor to find the streams, and move one replica of each.
+
       # The check reports the last hour, so this rule does not wait.
       - alert: MidgeConsumerMissedMessages
         expr: sum by (job, server_id) (midge_diagnostics{check="consumer_missed"}) > 0
@@ -138,6 +155,14 @@ groups:
           summary: "{{ $labels.server_id }}: the event loop is saturated, mostly by {{ $labels.kind }}"
           description: All clients are delayed. Run midge top to find the account, connection and stream.
 
+      - alert: MidgeReloadFailed
+        expr: sum by (job, server_id) (midge_diagnostics{check="reload_failed"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: the last reload was rejected"
+          description: The running configuration is not the one in the file, and a restart may fail. The server log has the reason.
+
       - alert: MidgeCertificateExpiring
         expr: sum by (job, server_id) (midge_diagnostics{check="certificate"}) > 0
         for: 0s
@@ -156,7 +181,7 @@ groups:
 
       # Covers every other check, except two that are common on healthy servers.
       - alert: MidgeOtherFinding
-        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|server_saturated|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|consumer_missed|consumer_near_limit|keys_blocked|key_stuck|key_order_limit|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
+        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|server_saturated|reload_failed|retries_block_consumer|replicas_share_host|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|consumer_missed|consumer_near_limit|keys_blocked|key_stuck|key_order_limit|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

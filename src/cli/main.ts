@@ -1,5 +1,4 @@
 #!/usr/bin/env bun
-
 // This is the program. It parses the command line, runs the server or a subcommand, and sets the
 // exit code.
 

@@ -52,6 +52,7 @@ export class BunProcess implements ProcessInfo {
   readonly memoryBytes: number = memoryBytes();
   #usedMicros: number;
   #atMillis: number = performance.now();
+  #bootId: string | null = null;
   #cpuPercent = 0;
   #residentBytes = 0;
   #heapBytes = 0;
@@ -114,6 +115,11 @@ export class BunProcess implements ProcessInfo {
   async profileCpu(millis: number): Promise<Uint8Array> {
     const { recordCpuProfile } = await import("./cpu-profile.ts");
     return await recordCpuProfile(millis);
+  }
+
+  get bootId(): string {
+    this.#bootId ??= kernelText("/proc/sys/kernel/random/boot_id").trim();
+    return this.#bootId;
   }
 
   cpuSeconds(): number {

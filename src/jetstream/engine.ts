@@ -30,6 +30,7 @@ import type { EngineCluster } from "./control/engine-cluster.ts";
 import { LocalCatalog } from "./control/local-catalog.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { loadEngineCluster } from "./on-demand.ts";
+import { RemovalLog } from "./removal-log.ts";
 import { reservationError, ServerResources } from "./resources.ts";
 import { isOutOfSpace, lacksSpace } from "./store/space-failures.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
@@ -330,6 +331,7 @@ export class Engine {
       this.#router.close(account);
     }
     this.context.archives?.[Symbol.dispose]();
+    this.context.removals[Symbol.dispose]();
     if (this.#cluster !== null) {
       await this.#cluster.stop();
     }
@@ -601,6 +603,7 @@ export class Engine {
     return {
       ...this.#deps,
       stores: this.stores,
+      removals: new RemovalLog(this.#deps.log, timers),
       turns: this.#turns,
       writeLater: delayedWrites(timers, this.#turns),
       longWork: timers.scheduler.background,
@@ -647,6 +650,8 @@ export class Engine {
         return settings();
       },
       work: timers.scheduler.requests,
+      removals: this.#accountDeps.removals,
+      configOf: this.#accountDeps.configOf,
       counts: this.counts,
       systemAccount: this.#deps.tenants.find(({ isSystem }) => isSystem)?.name ?? "",
       systemAdvisories: this.#systemAdvisories,

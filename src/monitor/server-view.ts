@@ -173,6 +173,8 @@ export interface ServerView extends SystemView {
   nowNanos(): bigint;
   jobs(): SchedulerStatus;
   load(): LoadWindow;
+  /** Null until the first reload has ended. `error` is null if that reload is in effect. */
+  lastReload(): { readonly endNanos: bigint; readonly error: string | null } | null;
   configLoadNanos(): bigint;
   isAuthRequired(): boolean;
   /** When the listener's certificate expires; null without TLS. */

@@ -81,6 +81,8 @@ export interface ProcessInfo {
   /** The runtime and its version, as in "bun1.5.0". It takes the place of the Go version. */
   readonly runtime: string;
   readonly hostName: string;
+  /** The same for all containers of a running kernel; "" or absent if it is unknown. */
+  readonly bootId?: string;
   readonly cores: number;
   /** The machine's memory in bytes, or the process's memory limit if that is lower. */
   readonly memoryBytes: number;

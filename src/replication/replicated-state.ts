@@ -1,6 +1,7 @@
 // Defines the interface between a Raft group and its state machine. Entries are opaque bytes that
 // only the state machine interprets.
 
+import type { LoadStream } from "../base/load-cause.ts";
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
@@ -81,6 +82,8 @@ export interface StateCaching extends CachePolicy {
 }
 
 export interface ReplicatedState {
+  /** The stream that the group's time is charged to. */
+  readonly loadStream?: LoadStream;
   readonly caching?: StateCaching;
   /**
    * Decides whether the group keeps its leader until this silent member is overdue. See

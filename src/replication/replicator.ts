@@ -3,6 +3,8 @@
 
 import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
+import { type LoadStream, loadKind } from "../base/load-cause.ts";
+import type { LoadSpan } from "../base/load-meter.ts";
 import type { Scheduler, TimeSlice } from "../base/scheduler.ts";
 import { failureOf } from "../base/server-error.ts";
 import { Timer } from "../base/timer.ts";
@@ -651,6 +653,7 @@ export class Replicator {
    */
   endTurn(work: () => void): void {
     const isDue = this.#isFlushDue;
+    const span = this.#openSpan(null);
     this.#isFlushDue = true;
     work();
     const hasWork = isDue || !this.#turns.isEmpty || this.#peers.hasPosts;
@@ -661,6 +664,7 @@ export class Replicator {
     if (hasWork && (!this.#turns.isEmpty || this.#peers.hasPosts)) {
       this.#flushLater();
     }
+    this.scheduler.load.end(span);
   }
 
   /**
@@ -668,6 +672,7 @@ export class Replicator {
    * for the disk.
    */
   writeJournal(): void {
+    const span = this.#openSpan(null);
     if (!this.#turns.blocksJournal) {
       this.#journal.flush();
     }
@@ -675,10 +680,16 @@ export class Replicator {
     if (!this.#turns.isEmpty) {
       this.#flushLater();
     }
+    this.scheduler.load.end(span);
+  }
+
+  #openSpan(stream: LoadStream | null): LoadSpan {
+    return this.scheduler.load.nest(loadKind.replication, null, stream);
   }
 
   #work(group: ReplicaGroup, storesFirst: boolean): void {
     if (this.#replicas.isOpen(group)) {
+      const span = this.#openSpan(group.state.loadStream ?? null);
       const volatile = this.#replicas.open.get(group.name)?.volatile ?? null;
       if (volatile === null) {
         group.work(this.#journal.isBusy, storesFirst);
@@ -686,6 +697,7 @@ export class Replicator {
         volatile.work();
       }
       this.#updateTracking(group);
+      this.scheduler.load.end(span);
     }
   }
 

@@ -65,6 +65,7 @@ import type { JetStreamService } from "./jetstream-service.ts";
 import type { Links } from "./link-services.ts";
 import type { MqttService } from "./mqtt-service.ts";
 import { type OpenListener, openListeners } from "./open-listeners.ts";
+import type { ReloadOutcome } from "./reload.ts";
 import type { ServerParts } from "./service.ts";
 
 /** Number of a connection's subscriptions that are read in one batch. */
@@ -72,6 +73,7 @@ const listBatchSize = 256;
 
 /** Server state that changes at run time, and so is read again on every use. */
 export interface RunningState extends ServerParts {
+  readonly reloads: { readonly last: ReloadOutcome | null };
   readonly configLoadNanos: bigint;
   readonly clientPort: number;
   readonly monitorPort: number;
@@ -135,6 +137,10 @@ export class ServerStatus implements ServerView {
 
   options(): Options {
     return this.#from.options;
+  }
+
+  lastReload(): ReloadOutcome | null {
+    return this.#from.reloads.last;
   }
 
   load(): LoadWindow {

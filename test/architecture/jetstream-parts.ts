@@ -311,6 +311,7 @@ export const parts: readonly Part[] = [
       "placed-replicas.ts",
       "placement.ts",
       "rescue.ts",
+      "server-hosts.ts",
       "server-loads.ts",
       "stored-replicas.ts",
       "stream-survey.ts",

@@ -19,6 +19,12 @@ async function scrape(mesh: ServerMesh): Promise<Samples> {
   return new Map(Array.from(lines, ([, series = "", value]) => [series, Number(value)]));
 }
 
+/** Adds a counter of busy time for the server of these samples. */
+function withBusyTime(samples: Samples): Samples {
+  const server = /server_id="[^"]*"/.exec([...samples.keys()].join())?.[0];
+  return new Map([...samples, [`midge_busy_seconds_total{${server},kind="storing"}`, 1]]);
+}
+
 function hasFinding(samples: Samples, check: string): boolean {
   return [...samples].some(([series, value]) => series.includes(`check="${check}`) && value > 0);
 }
@@ -114,6 +120,9 @@ export async function alertRuleTest(): Promise<string> {
     consumer_idle: "MidgeConsumerStuck",
     consumer_offline: "MidgeConsumerStuck",
     keys_blocked: "MidgeConsumerStuck",
+    reload_failed: "MidgeReloadFailed",
+    retries_block_consumer: "MidgeConsumerBlockedByRetries",
+    replicas_share_host: "MidgeReplicasShareHost",
     certificate: "MidgeCertificateExpiring",
     health: "MidgeUnhealthy",
     hub_disconnected: "MidgeHubDisconnected",
@@ -135,6 +144,9 @@ export async function alertRuleTest(): Promise<string> {
     testCase("a missed message", missed, 1, ["MidgeConsumerMissedMessages"]),
     testCase("a missed message, later", missed, 15, ["MidgeConsumerMissedMessages"]),
     testCase("not scraped", new Map([['up{job="midge"}', 0]]), 15, ["MidgeScrapeFailing"]),
+    testCase("saturated", withBusyTime(withFinding("server_saturated", "warning")), 15, [
+      "MidgeServerSaturated",
+    ]),
     testCase("redeliveries", withFinding("consumer_redelivering"), 15, []),
     testCase("a full account", withFinding("publishes_rejected", "error"), 1, [
       "MidgeLimitReached",

@@ -72,12 +72,15 @@ export class SlotRequesters implements Requesters {
 
 function describe({ connection, session }: OpenClient): Requester {
   const { name, language, version, user, account } = session.details;
+  const { origin } = connection;
   return {
     account,
     rttNanos: Math.max(0, Math.round(connection.roundTripMillis * 1_000_000)),
     startNanos: wallNanos(connection.startWallMillis),
     host:
-      connection.kind === "in-process" && !connection.origin?.httpGateway ? "" : connection.host,
+      connection.kind === "in-process" && !(origin?.httpGateway || origin?.dashboard)
+        ? ""
+        : connection.host,
     cid: connection.cid,
     user,
     name,

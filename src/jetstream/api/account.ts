@@ -7,6 +7,7 @@ import { type AccountUsageLimits, standaloneTier, zeroLimits } from "../resource
 import type { ApiCall } from "./api-call.ts";
 import type { AccountUsage } from "./api-context.ts";
 import { accountMigrationJson } from "./migration-requests.ts";
+import { streamDeletion } from "./removals.ts";
 import { pathSeparators } from "./streams.ts";
 
 const noUsage: Omit<AccountUsage, "limits"> = {
@@ -59,10 +60,11 @@ export function purgeAccount(call: ApiCall): void {
     }
   };
   for (const stream of streams) {
+    const log = streamDeletion(call, name, stream.name, " in a purge of its account");
     catalog.delete(name, stream.name, (result) => {
       const error = result.kind === "refused" ? result.error : apiErrors.clusterNotAvail;
       if (result.kind === "done") {
-        call.logRemoval(`stream '${name} > ${stream.name}' was deleted with its account's streams`);
+        log();
       }
       onDone(result.kind === "done" || error === apiErrors.streamNotFound ? null : error);
     });

@@ -15,6 +15,7 @@ import { jsonPieces } from "../../formats/gradual-json.ts";
 import { decodeRequest, type Kind } from "../../formats/json-kinds.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import type { Removal } from "../removal-log.ts";
 import type {
   ApiAccount,
   ApiContext,
@@ -203,19 +204,9 @@ export class ApiCall {
     return client && { ...client, alts: undefined, jwt: undefined };
   }
 
-  /**
-   * Logs that this request has destroyed data, and which client sent it. The server's own
-   * housekeeping is logged for debugging.
-   */
-  logRemoval(what: string, isRoutine = false): void {
-    const { user, acc, host, id, name, server, kind } = this.#operation.client ?? {};
-    const known = Object.entries({ user, account: acc, host, cid: id, name, server })
-      .filter(([, value]) => value !== undefined)
-      .map(([label, value]) => `${label} ${loggable(JSON.stringify(value))}`);
-    const level = isRoutine || kind === "JetStream" ? "debug" : "notice";
-    this.context.log[level](
-      `JetStream ${loggable(what)} by ${known.join(", ") || "an unknown client"}`,
-    );
+  /** Logs that this request has destroyed data, and which client sent it. */
+  logRemoval(removal: Removal): void {
+    this.context.removals.add(removal, this.#operation.client);
   }
 
   /**

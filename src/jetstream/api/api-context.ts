@@ -28,6 +28,7 @@ import type { MissedMessages } from "../consumer/missed-messages.ts";
 import type { BusyKey } from "../consumer/order/order-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
+import type { RemovalLog } from "../removal-log.ts";
 import type { AccountUsageLimits } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
@@ -58,7 +59,10 @@ export interface ApiContext {
   /** The time budget per turn that all requests share. */
   readonly work: JobQueue;
   readonly log: Log;
+  readonly removals: RemovalLog;
   readonly catalog: StreamCatalog;
+  /** The configuration of a stream on this or another server, or null if it is not known. */
+  configOf(account: string, stream: string): StreamConfig | null;
   /** Null or omitted on a server without `tiered_storage`. */
   readonly tieredStorage?: { readonly url: string } | null;
   /** The streams in the bucket. Null or omitted on a server without `tiered_storage`. */
@@ -377,6 +381,11 @@ export interface StreamCatalog {
     limit: number,
     onPage: (page: StreamPage) => void,
   ): void;
+  /**
+   * Asks the stream's leader once for its info as JSON text, without counting an API request. It
+   * may never call back. Absent on a standalone server.
+   */
+  describeRemote?(account: string, stream: string, onInfo: (info: string) => void): void;
   usage(account: ApiAccount): AccountUsage;
   /**
    * An update with new consumer limits has passed its check but is not applied yet, so consumers

@@ -114,7 +114,7 @@ export const routes: readonly Route[] = [
     scope: "change",
     isIdempotent: () => true,
   }),
-  route("STREAM.UPDATE.*", "stream_update", updateStream, { scope: "change" }),
+  route("STREAM.UPDATE.*", "stream_update", updateStream, { scope: "change", isAnnounced: true }),
   route("STREAM.NAMES", "stream_names", streamNames, { ...metaInfo, always: noNames }),
   route("STREAM.LIST", "stream_list", streamList, { ...metaInfo, always: noStreams }),
   route("STREAM.INFO.*", "stream_info", streamInfo, {
@@ -135,7 +135,10 @@ export const routes: readonly Route[] = [
     ...withBody,
     isIdempotent: () => true,
   }),
-  route("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMessage, withBody),
+  route("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMessage, {
+    ...withBody,
+    isAnnounced: true,
+  }),
   route("STREAM.SNAPSHOT.*", "stream_snapshot", snapshotStream, { ...withBody, isAnnounced: true }),
   route("STREAM.RESTORE.*", "stream_restore", restoreStream, {
     ...withBody,
@@ -149,7 +152,10 @@ export const routes: readonly Route[] = [
     isIdempotent: () => true,
   }),
   route("STREAM.TIER.RESTORE.*", "stream_tier_restore", restoreTieredStream, { scope: "meta" }),
-  route("STREAM.TIER.RELEASE.*", "stream_tier_release", releaseTieredStream, withBody),
+  route("STREAM.TIER.RELEASE.*", "stream_tier_release", releaseTieredStream, {
+    ...withBody,
+    isAnnounced: true,
+  }),
   route("STREAM.PEER.REMOVE.*", "stream_remove_peer", removePeer, admin),
   route("STREAM.PEER.EVACUATE.*", "stream_evacuate_peer", removePeer, admin),
   route("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove, admin),
@@ -162,13 +168,19 @@ export const routes: readonly Route[] = [
     checks: [hasNoBody, served],
     isInfo: true,
   }),
-  route("CONSUMER.DELETE.*.*", "consumer_delete", deleteConsumer, { checks: [served, hasNoBody] }),
+  route("CONSUMER.DELETE.*.*", "consumer_delete", deleteConsumer, {
+    checks: [served, hasNoBody],
+    isAnnounced: true,
+  }),
   route("CONSUMER.PAUSE.*.*", "consumer_pause", pauseConsumer, {
     ...unchecked,
     always: { paused: false, pause_until: zeroTime },
   }),
   route("CONSUMER.UNPIN.*.*", "consumer_unpin", unpinConsumer),
-  route("CONSUMER.RESET.*.*", "consumer_reset", resetConsumer, { always: { reset_seq: 0 } }),
+  route("CONSUMER.RESET.*.*", "consumer_reset", resetConsumer, {
+    always: { reset_seq: 0 },
+    isAnnounced: true,
+  }),
   route("CONSUMER.LEADER.STEPDOWN.*.*", "consumer_leader_stepdown", stepDownConsumer, unchecked),
   route("CONSUMER.PEER.REMOVE.*.*", "consumer_remove_peer", removeConsumerPeer, admin),
   route("CONSUMER.PEER.EVACUATE.*.*", "consumer_evacuate_peer", removeConsumerPeer, admin),

@@ -46,6 +46,17 @@ export interface AssignedStream {
   servers(): readonly string[];
 }
 
+/** A stream with several replicas on one host. */
+export interface SharedHost {
+  readonly account: string;
+  readonly name: string;
+  readonly replicas: number;
+  /** The names of the servers on that host. */
+  readonly servers: readonly string[];
+  /** A server on another host that could take one of their replicas. */
+  readonly spare: string;
+}
+
 /** The state of a stream's Raft group. Only the leader lists followers. */
 export interface ReplicationProgress {
   readonly hasLeader: boolean;
@@ -129,6 +140,8 @@ export interface ClusterStatus {
   /** Includes this server. A server that has lost its disk may be listed twice. */
   members(): readonly ClusterMember[];
   assignedStreams(): Iterable<AssignedStream>;
+  /** Empty except on the meta leader. Null marks a point at which the work may pause. */
+  sharedHosts(): Iterable<SharedHost | null>;
   assignedStream(account: string, stream: string): AssignedStream | undefined;
   /** Undefined if the stream has no Raft group on this server. */
   progressOf(account: string, stream: string): ReplicationProgress | undefined;

@@ -92,7 +92,13 @@ export const stepDownConsumer: Serve = refusedIfStandalone((call) => {
 export const removePeer: Serve = refusedIfStandalone((call, admin) => {
   const wanted = hasBody(call) ? call.decode(peerKind) : null;
   if (wanted !== null && call.check(wanted.peer !== "", apiErrors.badRequest)) {
-    call.conclude(admin.removePeer(call.account.name, call.token(3), wanted.peer));
+    const error = admin.removePeer(call.account.name, call.token(3), wanted.peer);
+    if (error === null) {
+      const stream = `${call.account.name} > ${call.token(3)}`;
+      const text = `replica of stream '${stream}' on ${JSON.stringify(wanted.peer)} was removed`;
+      call.logRemoval({ kind: "peer removal", stream, text });
+    }
+    call.conclude(error);
   }
 });
 
@@ -115,7 +121,7 @@ export const removeConsumerPeer: Serve = refusedIfStandalone((call) => {
 export const removeServer: Serve = ignoredIfStandalone((call, admin) => {
   const server = serverOf(call);
   if (server !== null) {
-    admin.removeServer(server, (error) => call.conclude(error));
+    admin.removeServer(server, (error) => concludeRemoval(call, error, server, "removed"));
   }
 });
 
@@ -123,9 +129,22 @@ export const removeServer: Serve = ignoredIfStandalone((call, admin) => {
 export const evacuateServer: Serve = ignoredIfStandalone((call, admin) => {
   const server = serverOf(call);
   if (server !== null) {
-    call.conclude(admin.evacuateServer(server));
+    concludeRemoval(call, admin.evacuateServer(server), server, "evacuated");
   }
 });
+
+function concludeRemoval(
+  call: ApiCall,
+  error: ApiError | null,
+  { name, peer }: NamedServer,
+  how: string,
+): void {
+  if (error === null) {
+    const text = `server ${JSON.stringify(peer || name)} and its replicas were ${how}`;
+    call.logRemoval({ kind: "peer removal", stream: "", text });
+  }
+  call.conclude(error);
+}
 
 /** `SERVER.REBALANCE.PLAN`, which only Midge has. */
 export const planRebalance: Serve = refusedIfStandalone((call, admin) =>

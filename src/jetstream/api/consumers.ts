@@ -25,6 +25,7 @@ import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
 import { consumerInfoJson, withConsumerInfo } from "./consumer-info.ts";
 import { importConsumerState } from "./migration-requests.ts";
+import { consumerDeletion, consumerReset } from "./removals.ts";
 import { listLimit, namesLimit, pageOf } from "./stream-lists.ts";
 
 const pageKind = shape("server.JSApiConsumersRequest", { offset: integer });
@@ -127,7 +128,11 @@ export function deleteConsumer(call: ApiCall): void {
   const stream = found?.isOfflineFor(name) ? found : call.stream(call.token(2));
   const consumer = stream?.consumer(name) ?? null;
   if (stream !== null && call.check(consumer !== null, apiErrors.consumerNotFound)) {
+    const log = consumerDeletion(call, stream, name);
     stream.deleteConsumer(name, (error) => {
+      if (error === null) {
+        log();
+      }
       if (error === null && consumer !== null && !consumer.config.direct) {
         call.context.catalog.consumersChanged(stream, -1, consumer);
       }
@@ -197,8 +202,10 @@ export function resetConsumer(call: ApiCall): void {
     importConsumerState(call, stream, consumer, wanted.midge_created);
     return;
   }
+  const log = consumerReset(call, stream, consumer);
   consumer.reset(wanted.seq, (failure, startsFrom) => {
     if (failure === null) {
+      log(startsFrom);
       consumer.paceFor?.(call.header(readerHeader));
       const wantsIdentity = call.header(identityHeader) !== null;
       const headers = wantsIdentity ? originHeaders(call, stream) : [];

@@ -28,7 +28,7 @@ function streamOf({ serverId, account, stream: name }: CausedRequest): LoadStrea
     return null;
   }
   const key = `${serverId} ${account.name} ${name}`;
-  return { serverId, account: account.name, name, key };
+  return account.stream(name)?.access.load ?? { serverId, account: account.name, name, key };
 }
 
 function relayedClient(serverId: string, info: ClientInfo): LoadClient {

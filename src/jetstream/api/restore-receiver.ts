@@ -2,6 +2,7 @@
 // info or an error. A failed restore leaves nothing behind.
 
 import { containedError, withoutDetails } from "../../base/input-guard.ts";
+import type { LoadCause } from "../../base/load-cause.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import { Timer } from "../../base/timer.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -20,6 +21,8 @@ export interface RestoreReceiverDeps {
   readonly timers: Timers;
   readonly work: JobQueue;
   readonly s2: S2Codec;
+  /** The request that began the restore. */
+  readonly cause: LoadCause;
   readonly restore: StreamRestore;
   readonly wanted: BackupRequest;
   /** The subject on which chunks arrive. */
@@ -42,9 +45,9 @@ export class RestoreReceiver {
   }
 
   start(): void {
-    const { accountClient, subject } = this.#deps;
+    const { accountClient, subject, timers, cause } = this.#deps;
     this.#subscription = accountClient.subscribe(subject, {
-      deliver: (message) => this.#take(message),
+      deliver: (message) => timers.scheduler.load.charge(cause, () => this.#take(message)),
     });
     this.#awaitMore();
   }

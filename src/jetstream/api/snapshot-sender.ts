@@ -1,6 +1,7 @@
 // Sends a backup to the requesting client in chunks, with a limited window of unacknowledged
 // chunks, and ends with a message that says whether it is complete.
 
+import type { LoadCause } from "../../base/load-cause.ts";
 import { backoffMillis } from "../../base/backoff.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -35,6 +36,8 @@ const statusHeaders = {
 export interface SnapshotSenderDeps {
   readonly accountClient: AccountClient;
   readonly timers: Timers;
+  /** The request that began the backup. */
+  readonly cause: LoadCause;
   readonly writer: Pick<BackupWriter, "prepare" | "take" | "whenReadable">;
   readonly deliverSubject: string;
   /** The prefix of the subjects on which acknowledgements arrive. */
@@ -71,6 +74,7 @@ export class SnapshotSender {
   start(): void {
     const { accountClient, ackSubject } = this.#deps;
     this.#acks = accountClient.subscribe(`${ackSubject}.>`, {
+      loadLabel: this.#deps.cause,
       deliver: () => {
         if (this.#inFlight > 0 && !this.#isChunkLate && !this.#hasEnded) {
           this.#awaitAck();

@@ -27,6 +27,7 @@ import { indexedSequence, locate, needsSearch } from "../stream/read/located-get
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
+import { labelOf } from "./removals.ts";
 import { searchMessages } from "./stream-search.ts";
 
 const damaged = "the message is in a missing or corrupt object of tiered storage";
@@ -188,13 +189,20 @@ export function deleteMessage(call: ApiCall): void {
   const { access } = stream;
   // A cutover deletes sequence 0, which no message has, to wait for the earlier entries.
   const closure = wanted.seq === 0 ? null : closureOf(access.config.metadata);
+  const onDone = (error: ApiError | null): void => {
+    if (error === null) {
+      const text = `message ${wanted.seq} of stream '${labelOf(stream)}' was deleted`;
+      call.logRemoval({ kind: "message deletion", stream: labelOf(stream), text, messages: 1 });
+    }
+    call.conclude(error);
+  };
   if (access.config.sealed) {
     call.refuse(apiErrors.streamSealed);
   } else if (closure !== null) {
     call.refuse(apiErrors.streamMsgDeleteFailed(closure.reason));
   } else if (access.config.denyDelete) {
     call.refuse(apiErrors.streamMsgDeleteFailed("message delete not permitted"));
-  } else if (!access.removeMessage(wanted.seq, !wanted.no_erase, (error) => call.conclude(error))) {
+  } else if (!access.removeMessage(wanted.seq, !wanted.no_erase, onDone)) {
     call.refuse(missingFailure(access, wanted.seq));
   }
 }

@@ -150,6 +150,7 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotK
   }
   const chunkBytes = within(chunkBounds, wanted.chunk_size);
   new SnapshotSender({
+    cause: call.cause,
     accountClient: account.accountClient,
     timers,
     writer,
@@ -216,6 +217,7 @@ function receiveBackup(
   log.notice(`Starting restore for stream ${where}`);
   advise(call, "restore_create", { stream: name });
   new RestoreReceiver({
+    cause: call.cause,
     accountClient: account.accountClient,
     timers,
     work: context.work,

@@ -104,6 +104,11 @@ export function releaseTieredStream(call: ApiCall): void {
       return;
     }
     const reason = releaseRefusal(call, copy, force) ?? archives.deletions.release(copy);
+    if (reason === null) {
+      const stream = `${call.account.name} > ${call.token(3)}`;
+      const text = `copy ${JSON.stringify(id)} of stream '${stream}' was released from the bucket`;
+      call.logRemoval({ kind: "stream deletion", stream, text });
+    }
     call.conclude(reason === null ? null : apiErrors.streamGeneral(reason));
   });
 }

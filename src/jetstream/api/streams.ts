@@ -13,6 +13,7 @@ import type { ApiCall } from "./api-call.ts";
 import type { StreamChange } from "./api-context.ts";
 import { checkBucket } from "./bucket-checks.ts";
 import { streamMigrationJson } from "./migration-requests.ts";
+import { labelOf, limitReduction, streamDeletion } from "./removals.ts";
 import {
   countSubjects,
   maxSubjectDetails,
@@ -62,9 +63,13 @@ export function updateStream(call: ApiCall): void {
   const request = streamRequest(call);
   if (request !== null && checkBucket(call, request.config)) {
     const change = changeOf(call, request.config, request.isPedantic);
+    const log = limitReduction(call, request.config);
     call.context.catalog.update(
       change,
-      call.afterChange((info) => call.answerEncoded(info, {})),
+      call.afterChange((info) => {
+        log(info);
+        call.answerEncoded(info, {});
+      }),
     );
   }
 }
@@ -120,8 +125,9 @@ function* answerLongInfo(call: ApiCall, fields: Readonly<Record<string, unknown>
 
 /** `STREAM.DELETE.<stream>` */
 export function deleteStream(call: ApiCall): void {
+  const log = streamDeletion(call, call.account.name, call.token(2));
   const onDone = call.afterChange<null>(() => {
-    call.logRemoval(`${streamLabel(call)} was deleted`);
+    log();
     call.conclude(null);
   });
   call.context.catalog.delete(call.account.name, call.token(2), onDone);
@@ -152,19 +158,18 @@ export function purgeStream(call: ApiCall): void {
       (error, purged, restBelow = 0) => {
         const part = filter === "" ? "" : ` on ${JSON.stringify(filter)}`;
         if (error === null || purged > 0) {
-          call.logRemoval(
-            `${streamLabel(call)} was purged of ${plural(purged, "message")}${part}`,
-            isOneKey(filter),
-          );
+          call.logRemoval({
+            kind: "purge",
+            stream: labelOf(stream),
+            text: `stream '${labelOf(stream)}' was purged of ${plural(purged, "message")}${part}`,
+            messages: purged,
+            isRoutine: isOneKey(filter),
+          });
         }
         call.concludePurge(error, purged, restBelow === 0 ? null : { filter, seq: restBelow });
       },
     );
   }
-}
-
-function streamLabel(call: ApiCall): string {
-  return `stream '${call.account.name} > ${call.token(2)}'`;
 }
 
 /** Clients purge one subject whenever they replace an object or compact a key. */

@@ -2,11 +2,14 @@
 // the server's limits.
 
 import type { JobQueue } from "../../base/scheduler.ts";
+import type { ClientInfo } from "../../broker/imports/request-info.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import type { ApiAccount } from "../api/api-context.ts";
 import type { NatsHashOf } from "../backup/message-block.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { SharedWindows } from "../consumer/receive/shared-window.ts";
 import type { EngineSettings } from "../engine-settings.ts";
+import type { RemovalLog } from "../removal-log.ts";
 import type { AccountUsageLimits, ServerResources } from "../resources.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -36,6 +39,8 @@ export interface AccountDeps
     | "tierObstacle"
   > {
   readonly stores: Stores;
+  readonly removals: RemovalLog;
+  readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
   readonly turns: JobQueue;
   /** Queues a write that no client waits for. */
   readonly writeLater: (write: () => void) => void;

@@ -28,6 +28,7 @@ import { offlineStream } from "./account-offline.ts";
 import { AccountStream } from "./account-stream.ts";
 import { ConfigIndex } from "./config-index.ts";
 import type { LeaderConsumers } from "./leader-consumers.ts";
+import { rollupEvents } from "./rollup-events.ts";
 
 export interface HostAccount
   extends Pick<ApiAccount, "name" | "accountClient" | "advisories" | "rejections"> {
@@ -195,6 +196,7 @@ export class StreamHost {
           onConfigured: (current) => this.#claim(local, current),
           onFailed: (reason) => deps.onFailed({ ...location, consumer: "", reason }),
           onRejected: (cause) => this.#account.rejections.note(cause, config.name),
+          ...rollupEvents(deps, location),
           onBatchAbandoned: (batch, reason) =>
             advisories.batchAbandoned(config.name, batch, reason),
           onUploading: () => ({

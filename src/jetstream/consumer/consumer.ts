@@ -250,7 +250,11 @@ export class Consumer implements StreamListener, CoreOwner {
     const { stream, settings } = this.#deps;
     const holding = holdOf({ domain: settings.domain, account: stream.account, name: stream.name });
     this.#owned.push(
-      stream.accountClient.subscribe(subject, { deliver: stream.guarded(deliver), holding }),
+      stream.accountClient.subscribe(subject, {
+        deliver: stream.guarded(deliver),
+        holding,
+        loadLabel: stream.load?.delivering,
+      }),
     );
   }
 

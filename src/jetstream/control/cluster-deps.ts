@@ -10,6 +10,7 @@ import type { Holding } from "../failover/holding.ts";
 import type { ClusterHealthDeps } from "../meta-group/cluster-health.ts";
 import type { ClusterServiceDeps } from "../meta-group/cluster-service.ts";
 import type { FormerPlacement, PlacementRules } from "../meta-group/placement.ts";
+import type { Machine } from "../meta-group/server-hosts.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
 
 export interface ClusteredEngineDeps
@@ -37,6 +38,7 @@ export interface ClusteredEngineDeps
   /** Whether another server of the cluster with this name has JetStream enabled. */
   readonly hasStreams: (serverName: string) => boolean;
   readonly tags: () => readonly string[];
+  readonly machine: Machine;
   readonly placementRules: () => PlacementRules;
   readonly balancesLeaders: () => boolean;
   readonly systemAccount: string;

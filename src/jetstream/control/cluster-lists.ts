@@ -3,6 +3,7 @@
 // gets an ordinary info request, which finds its leader or waits for one.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { apiKind } from "../../base/load-cause.ts";
 import { Timer } from "../../base/timer.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { EncodedJson, GradualList } from "../../formats/gradual-json.ts";
@@ -100,6 +101,18 @@ export class ClusterLists {
     });
   }
 
+  /** See `StreamCatalog.describeRemote`. */
+  requestQuietly(account: string, stream: string, onInfo: (info: string) => void): void {
+    const peer = this.#batchingLeaderOf(account, stream);
+    if (peer !== null) {
+      const operation = { kind: "list", peer, streams: [stream] } as const;
+      const request = { scope: "each", account, stream: "", isReadOnly: true, operation } as const;
+      this.#deps.dispatch.send(request, (result) =>
+        onInfo(result.kind === "reply" ? result.json : ""),
+      );
+    }
+  }
+
   #requestOne(account: string, name: string, infos: PendingInfos): void {
     requestInfo(this.#deps.context(), account, `STREAM.INFO.${name}`, (info) =>
       infos.settle(name, info === null ? "" : goJson(withoutServerMetadata(info))),
@@ -113,7 +126,15 @@ export class ClusterLists {
     const infos = new PendingInfos(names, (texts) =>
       execution.finish({ kind: "reply", json: texts.join("\n"), headers: [] }),
     );
-    this.#deps.context().work.run("stream list", this.#describe(account, names, infos));
+    const { work, timers } = this.#deps.context();
+    const cause = {
+      kind: apiKind("STREAM.LIST"),
+      client: timers.scheduler.load.cause.client,
+      stream: null,
+    };
+    timers.scheduler.load.charge(cause, () =>
+      work.run("stream list", this.#describe(account, names, infos)),
+    );
   }
 
   *#describe(account: string, names: readonly string[], infos: PendingInfos): Gradual<void> {

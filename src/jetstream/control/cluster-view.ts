@@ -16,6 +16,7 @@ import type {
   ClusterStatus,
   LostQuorum,
   ReplicationProgress,
+  SharedHost,
 } from "../api/cluster-status.ts";
 import type { AsideSize } from "../meta-group/aside-usage.ts";
 import { accessMismatch, bucketAccessOf } from "../meta-group/bucket-access.ts";
@@ -28,6 +29,8 @@ import type { AwaitedServer, WantedStreams } from "../meta-group/stream-survey.t
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import { type DecodedStream, descriptionOf } from "./cluster-streams.ts";
+import { sharedHosts } from "./shared-hosts.ts";
+import type { StreamPlacement } from "./stream-placement.ts";
 
 /** The name by which NATS tools know the meta group. */
 const metaName = "_meta_";
@@ -40,9 +43,11 @@ export class ClusterView implements ClusterStatus {
   readonly #deps: ControlDeps;
   /** By server name. Every info names its replicas by these SHA-256 hashes. */
   readonly #hashes: Map<string, string> = new Map();
+  readonly #placement: StreamPlacement;
   readonly #startNanos: bigint;
 
-  constructor(deps: ControlDeps) {
+  constructor(deps: ControlDeps, placement: StreamPlacement) {
+    this.#placement = placement;
     this.#deps = deps;
     this.#startNanos = deps.clock.wallNanos();
   }
@@ -178,6 +183,10 @@ export class ClusterView implements ClusterStatus {
     for (const known of this.#deps.streams().values()) {
       yield this.#assigned(known);
     }
+  }
+
+  sharedHosts(): Iterable<SharedHost | null> {
+    return sharedHosts(this.#deps, this.#placement);
   }
 
   assignedStream(account: string, stream: string): AssignedStream | undefined {

@@ -431,6 +431,10 @@ export class MetaCatalog implements StreamCatalog {
     this.#deps.lists.collect(account, all.slice(0, limit), onPage);
   }
 
+  describeRemote(account: string, stream: string, onInfo: (info: string) => void): void {
+    this.#deps.lists.requestQuietly(account, stream, onInfo);
+  }
+
   usage(account: ApiAccount): AccountUsage {
     const assets = this.#deps.account(account.name);
     return assets === null

@@ -5,10 +5,12 @@
 import { type PeerId, peerOf } from "../../replication/replica-id.ts";
 import type { Rebalancing, ReplicaMove } from "../api/cluster-admin.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import { hostCount } from "../meta-group/server-hosts.ts";
 import { ServerLoads } from "../meta-group/server-loads.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
 import type { ClusterUsage } from "./cluster-usage.ts";
+import { clusterHosts } from "./shared-hosts.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
 /**
@@ -36,9 +38,11 @@ export class ReplicaRebalancing implements Rebalancing {
    */
   plan(): readonly ReplicaMove[] {
     const loads = new ServerLoads(this.#deps.meta.state?.loads);
+    const { state } = this.#deps.meta;
+    const hosts = state === null ? new Map<PeerId, string>() : clusterHosts(state);
     const moves: ReplicaMove[] = [];
     for (const known of this.#deps.streams().values()) {
-      const move = moves.length < maxPlannedMoves ? this.#moveOf(known, loads) : null;
+      const move = moves.length < maxPlannedMoves ? this.#moveOf(known, loads, hosts) : null;
       if (move !== null) {
         moves.push(move);
       }
@@ -46,8 +50,15 @@ export class ReplicaRebalancing implements Rebalancing {
     return moves;
   }
 
-  /** Finds a move that makes the counts more even, and adds it to `loads`. */
-  #moveOf(known: DecodedStream, loads: ServerLoads): ReplicaMove | null {
+  /**
+   * Finds a move that makes the counts more even and leaves the stream on as many hosts, and adds
+   * it to `loads`.
+   */
+  #moveOf(
+    known: DecodedStream,
+    loads: ServerLoads,
+    hosts: ReadonlyMap<PeerId, string>,
+  ): ReplicaMove | null {
     const { meta, replicator } = this.#deps;
     const { placed, config } = known;
     const peers = placed.replicas.map(peerOf);
@@ -61,8 +72,12 @@ export class ReplicaRebalancing implements Rebalancing {
     };
     const others = [...(meta.state?.servers.keys() ?? [])].filter((peer) => !peers.includes(peer));
     for (const from of peers.toSorted((one, other) => countOf(other) - countOf(one))) {
-      const busy = others.filter((peer) => countOf(peer) > countOf(from) - 2);
       const staying = peers.filter((peer) => peer !== from);
+      const busy = others.filter(
+        (peer) =>
+          countOf(peer) > countOf(from) - 2 ||
+          hostCount(hosts, [...staying, peer]) < hostCount(hosts, peers),
+      );
       const request = { staying, excluded: [from, ...busy], loads };
       const replicas = busy.length < others.length ? this.#placement.preview(known, request) : null;
       const to = replicas?.at(-1);

@@ -1,12 +1,13 @@
-// Chooses the servers for a stream's replicas: eligible servers with enough space, least loaded
-// first. Ties are broken at random, so that streams placed at the same time do not all go to one
-// server.
+// Chooses the servers for a stream's replicas: eligible servers with enough space, on different
+// hosts if possible, least loaded first. Ties are broken at random, so that streams placed at the
+// same time do not all go to one server.
 
 import type { IntegerSource } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import { accessMismatch, type BucketAccess, bucketAccessOf } from "./bucket-access.ts";
 import type { MetaServer } from "./meta-entry.ts";
+import { hostCount, hostsOf } from "./server-hosts.ts";
 
 /** Servers with this tag get no replicas. */
 const excludingTag = "!jetstream";
@@ -112,7 +113,7 @@ export function choosePeers(
 ): Result<readonly PeerId[], string> {
   const { replicas, staying } = request;
   if (staying.length >= replicas) {
-    return accepted(staying.slice(0, replicas));
+    return accepted(keptOf(candidates, staying, replicas));
   }
   const why: Rejections = { reasons: new Set(), missingTags: new Set(), unwantedTags: new Set() };
   for (const cluster of request.clusters) {
@@ -144,21 +145,63 @@ function chooseIn(
     .filter((candidate) => candidate.cluster === cluster)
     .filter(({ peer }) => !staying.includes(peer) && !request.excluded.includes(peer))
     .filter((candidate) => mayHave(candidate, request, why));
-  const chosen = eligible
-    .sort(replicas > 1 ? forReplicated : forUnreplicated(eligible))
-    .sort(fittestFirst)
-    .filter((candidate) => {
-      const isUnique = unique.take(candidate);
-      if (!isUnique) {
-        why.reasons.add("server tag not unique");
-      }
-      return isUnique;
-    })
-    .slice(0, replicas - staying.length)
-    .sort((one, other) => fittestFirst(one, other) || one.leaders - other.leaders);
+  const hosts = hostsOf(candidates.filter((candidate) => candidate.cluster === cluster));
+  const ranked = eligible.sort(replicas > 1 ? forReplicated : forUnreplicated(eligible));
+  const chosen = spread(ranked, hosts, staying, replicas, (candidate) => {
+    const isUnique = unique.take(candidate);
+    if (!isUnique) {
+      why.reasons.add("server tag not unique");
+    }
+    return isUnique;
+  }).sort((one, other) => fittestFirst(one, other) || one.leaders - other.leaders);
   const online = chosen.filter(({ isOnline }) => isOnline);
   const hasQuorum = 2 * online.length > replicas;
   return (hasQuorum ? chosen : online).map(({ peer }) => peer);
+}
+
+/**
+ * Returns the servers that bring `placed` to `replicas`. Each is the fittest that `accepts` allows,
+ * then the one whose host has the fewest replicas, then the first of `ranked`.
+ */
+function spread(
+  ranked: readonly Candidate[],
+  hosts: ReadonlyMap<PeerId, string>,
+  placed: readonly PeerId[],
+  replicas: number,
+  accepts: (candidate: Candidate) => boolean,
+): Candidate[] {
+  const chosen: Candidate[] = [];
+  const used = placed.map((peer) => hosts.get(peer));
+  const neighbours = ({ peer }: Candidate): number =>
+    used.filter((host) => host === hosts.get(peer)).length;
+  let left = ranked;
+  while (used.length < replicas && left.length > 0) {
+    const best = left.reduce((one, other) =>
+      (fittestFirst(one, other) || neighbours(one) - neighbours(other)) > 0 ? other : one,
+    );
+    left = left.filter((candidate) => candidate !== best);
+    if (accepts(best)) {
+      chosen.push(best);
+      used.push(hosts.get(best.peer));
+    }
+  }
+  return chosen;
+}
+
+/** Scales a stream down. The first server is its leader, which always keeps its replica. */
+function keptOf(
+  candidates: readonly Candidate[],
+  staying: readonly PeerId[],
+  replicas: number,
+): readonly PeerId[] {
+  const servers = staying.flatMap((peer) => candidates.find((one) => one.peer === peer) ?? []);
+  const hosts = hostsOf(servers);
+  if (servers.length < staying.length || hostCount(hosts, staying) === staying.length) {
+    return staying.slice(0, replicas);
+  }
+  const others = servers.slice(1).map((one) => ({ ...one, handicap: 0, isUnconfirmed: false }));
+  const first = staying.slice(0, 1);
+  return [...first, ...spread(others, hosts, first, replicas, () => true).map(({ peer }) => peer)];
 }
 
 function fittestFirst(one: Candidate, other: Candidate): number {

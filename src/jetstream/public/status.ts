@@ -13,6 +13,7 @@ export type {
   ClusterStatus,
   LostQuorum,
   ReplicationProgress,
+  SharedHost,
 } from "../api/cluster-status.ts";
 export type { AssetFailure } from "../assets/account-deps.ts";
 export type { ConsumerPosition, ConsumerStatus } from "../consumer/consumer-status.ts";

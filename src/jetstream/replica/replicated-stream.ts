@@ -7,6 +7,7 @@ import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
+import type { LoadStream } from "../../base/load-cause.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
@@ -295,6 +296,10 @@ export class ReplicatedStream implements ReplicatedState {
 
   sliceShare(entry: Uint8Array): number {
     return sliceShareOf(entry);
+  }
+
+  get loadStream(): LoadStream {
+    return this.stream.load;
   }
 
   load(entry: Uint8Array, onLoaded: () => void): boolean {

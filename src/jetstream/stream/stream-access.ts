@@ -18,6 +18,7 @@ import type { PullCluster } from "./receiver-state.ts";
 import type { RetentionPauses } from "./retention-pauses.ts";
 import type { Scans } from "./scans.ts";
 import type { StreamListener } from "./stream-listener.ts";
+import type { StreamLoad } from "./stream-load.ts";
 
 export interface PurgeRequest {
   /** An empty filter means all subjects. */
@@ -44,6 +45,8 @@ export interface StreamAccess {
   readonly reportedState?: StoreState;
   /** Runs the searches and counts of `store.search`. */
   readonly scans: Scans;
+  /** Absent if the stream is offline. */
+  readonly load?: StreamLoad;
   /** Absent if the stream is offline. */
   readonly waitingGets?: WaitingGets;
   readonly accountClient: AccountClient;

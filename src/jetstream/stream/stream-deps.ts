@@ -3,6 +3,7 @@
 import { MemoryBudget } from "../../base/memory-budget.ts";
 import type { RejectionCause } from "../../base/recent-rejections.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -10,6 +11,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { RemoteBudget } from "../remote-usage.ts";
+import type { Remover } from "../removal-log.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StateJournal } from "../store/state-journal.ts";
 import type { StreamLocation } from "../store/stores.ts";
@@ -52,6 +54,10 @@ export interface StreamEvents {
   onConfigured?(config: StreamConfig): void;
   /** Called once when the store fails. The stream then rejects all publishes. */
   onFailed(reason: string): void;
+  /** Identifies the client that has published a rollup of all messages. */
+  senderOf?(message: PassingMessage): Remover;
+  /** Called on the leader when it accepts a client's rollup of all messages. */
+  onRolledUp?(sender: Remover, messages: number): void;
   /** Called for a message that is not stored. The cause is null unless it is a limit. */
   onRejected?(cause: RejectionCause | null): void;
   /**

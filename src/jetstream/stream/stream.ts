@@ -4,6 +4,8 @@
 import { assert } from "../../base/assert.ts";
 import { atOnce } from "../../base/gradual.ts";
 import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
+import { loadKind } from "../../base/load-cause.ts";
+import type { LoadMeter } from "../../base/load-meter.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -58,6 +60,7 @@ import type { StreamCore } from "./stream-core.ts";
 import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./stream-deps.ts";
 import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
+import { StreamLoad } from "./stream-load.ts";
 import type { StreamView } from "./stream-view.ts";
 import { Visibility } from "./visibility.ts";
 
@@ -67,6 +70,8 @@ export class Stream implements StreamCore {
   readonly createdNanos: bigint;
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
+  readonly load: StreamLoad;
+  readonly #meter: LoadMeter;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -132,9 +137,11 @@ export class Stream implements StreamCore {
   ) {
     const { config, store, entries = null, tieredStorage: storage = null } = deps;
     const longWork = this.#guardedWork(deps.longWork);
-    this.scans = new Scans(longWork, store);
+    this.#meter = deps.timers.scheduler.load;
+    this.scans = new Scans(longWork, store, this.#meter);
     this.account = deps.location.account;
     this.name = deps.location.stream;
+    this.load = new StreamLoad(deps.accountClient.serverId, this.account, this.name);
     this.createdNanos = deps.createdNanos;
     this.store = store;
     this.accountClient = deps.accountClient;
@@ -192,7 +199,7 @@ export class Stream implements StreamCore {
       expiry: this.#expiry,
     });
     this.publishing.configure(config, deps.random);
-    this.ingest = new Ingest(this.publishing);
+    this.ingest = new Ingest(this.publishing, this.load.storing);
     this.direct = new DirectGet(this, this.#queue);
     this.#scheduleTimes = recovered.schedules;
     this.#recover(recovered);
@@ -632,10 +639,17 @@ export class Stream implements StreamCore {
 
   guarded<Argument = void>(work: (argument: Argument) => unknown): (argument: Argument) => unknown {
     return (argument) => {
+      const meter = this.#meter;
+      const { kind, client, stream } = meter.cause;
+      const span = stream === this.load ? null : meter.nest(kind, client, this.load);
       try {
         return work(argument);
       } catch (error) {
         return this.halt(error);
+      } finally {
+        if (span !== null) {
+          meter.end(span);
+        }
       }
     };
   }
@@ -683,6 +697,7 @@ export class Stream implements StreamCore {
   }
 
   #onDurable(): void {
+    const span = this.#meter.nest(loadKind.storing, this.#meter.cause.client, this.load);
     const { settled } = this.committer;
     this.#queue.release(settled);
     if (this.#visibility.release(this.isReplicated ? this.store.written : this.store.durable)) {
@@ -694,6 +709,7 @@ export class Stream implements StreamCore {
     }
     this.#visibility.releaseWaiting(settled);
     this.#tiering?.changed();
+    this.#meter.end(span);
   }
 
   #onFailed(reason: string): void {

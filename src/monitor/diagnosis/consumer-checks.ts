@@ -12,6 +12,7 @@ import {
   type LimitUse,
   type MissedCounts,
 } from "../../jetstream/public/status.ts";
+import type { DelayedRetries } from "./delayed-retries.ts";
 import type { Finding } from "./diagnostic.ts";
 import type { StreamName } from "./stream-checks.ts";
 
@@ -52,6 +53,8 @@ export interface ConsumerSample {
     readonly ackWaitMillis: number;
     readonly deliveries: number;
   } | null;
+  /** Absent or null unless delayed retries fill `max_ack_pending`. */
+  readonly retries?: DelayedRetries | null;
   /** Why dead letters cannot be stored; "" if they can. */
   readonly deadLetterProblem: string;
   /** Absent or null unless the consumer orders by key. */
@@ -95,7 +98,9 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
   const { maxAckPending, ackPending, redelivered, pending, deadLetterProblem } = consumer;
   const isFull = maxAckPending > 0 && ackPending >= maxAckPending;
   const isWorking = hasWorkInProgress(consumer, wallMillis);
-  if (isFull && !isWorking && !consumer.isPaused) {
+  if (consumer.retries && !consumer.isPaused) {
+    yield blockedByRetries(consumer, consumer.retries);
+  } else if (isFull && !isWorking && !consumer.isPaused) {
     yield {
       check: "consumer_stalled",
       severity: "error",
@@ -137,6 +142,20 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
   if (consumer.keyOrder) {
     yield* keyOrderProblemsOf(consumer.keyOrder);
   }
+}
+
+function blockedByRetries(
+  { maxAckPending, pending }: ConsumerSample,
+  { nextMillis }: DelayedRetries,
+): Problem {
+  const wait = goDuration(Math.round(nextMillis / millisPerSecond) * nanosPerSecond);
+  return {
+    check: "retries_block_consumer",
+    severity: "warning",
+    problem: `delayed retries fill max_ack_pending (${maxAckPending}), so ${plural(pending, "other message waits", "other messages wait")}; the next retry is due in ${wait}`,
+    advice:
+      "raise max_ack_pending, shorten the NAK delay or backoff, or set max_deliver and a dead letter subject for messages that keep failing",
+  };
 }
 
 function* limitProblemsOf({ missed = [], limitUse }: ConsumerSample): Iterable<Problem> {

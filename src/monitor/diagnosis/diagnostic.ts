@@ -77,6 +77,9 @@ export const checkNames = [
   "set_aside",
   "definitions_pending",
   "server_saturated",
+  "reload_failed",
+  "retries_block_consumer",
+  "replicas_share_host",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];

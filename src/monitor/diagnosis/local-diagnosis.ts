@@ -36,6 +36,7 @@ import {
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer, nearRemoval } from "./consumer-checks.ts";
 import { stalledCopy, withStalledCopy } from "./copy-checks.ts";
+import { retriesOf } from "./delayed-retries.ts";
 import type { Finding } from "./diagnostic.ts";
 import { checkAsideData, checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
 import { unconfirmedClock, unreachedBucket, wrongClock } from "./fitness-checks.ts";
@@ -54,6 +55,7 @@ import {
   checkOidcIssuer,
   checkRoutes,
   checkStorage,
+  failedReload,
   openListener,
   pacedPublisher,
   unloadableAccount,
@@ -65,6 +67,7 @@ import {
   type FollowerSample,
   leaderless,
   type OriginSample,
+  onSharedHost,
   type StreamName,
   withoutQuorum,
   withWipedQuorum,
@@ -142,6 +145,9 @@ export class LocalDiagnosis {
     }
     if (jetStream === null) {
       return;
+    }
+    for (const shared of status?.sharedHosts() ?? []) {
+      yield shared && onSharedHost(shared);
     }
     for (const finding of checkDeletions(jetStream.stores.status.deletions)) {
       yield located(finding, where);
@@ -265,6 +271,10 @@ export class LocalDiagnosis {
     yield* checkRoutes(general);
     yield* checkStorage(general);
     yield* [checkSaturation(view)].filter((finding) => finding !== null);
+    const reload = view.lastReload();
+    if (reload !== null && reload.error !== null) {
+      yield failedReload(reload.endNanos);
+    }
     yield* checkMemory(view.memory());
     yield* checkClientRejections(view.rejections());
     for (const remote of view.missedHubs()) {
@@ -349,7 +359,10 @@ export class LocalDiagnosis {
     const clock = this.#view.jetStream()?.context.clock ?? this.#clock;
     for (const consumer of stream.consumers()) {
       if (consumer.offlineReason === "") {
-        const sample = { ...consumerSample(consumer), ...(yield* limitSample(consumer)) };
+        const sample = {
+          ...consumerSample(consumer, clock.wallMillis()),
+          ...(yield* limitSample(consumer)),
+        };
         const asset = [named.account, named.name, sample.name];
         const stalled = stalledCopy(stream, consumer, sample, clock.wallMillis());
         yield* withStalledCopy(checkConsumer(named, sample, clock.wallMillis()), stalled);
@@ -412,7 +425,7 @@ function originSample({
   };
 }
 
-function consumerSample(consumer: ApiConsumer): ConsumerSample {
+function consumerSample(consumer: ApiConsumer, wallMillis: number): ConsumerSample {
   const status = consumer.status();
   const lastDelivery = status.delivered.lastActiveNanos ?? consumer.createdNanos;
   return {
@@ -426,6 +439,7 @@ function consumerSample(consumer: ApiConsumer): ConsumerSample {
     lastDeliveryMillis: Number(lastDelivery / bigNanosPerMilli),
     lastAckMillis: Number((status.ackFloor.lastActiveNanos ?? 0n) / bigNanosPerMilli),
     oldestPending: status.ackPending > 0 ? oldestPendingOf(consumer) : null,
+    retries: retriesOf(consumer, status, wallMillis),
     deadLetterProblem: status.deadLetters?.problem ?? "",
     keyOrder: status.keyOrder ?? null,
   };

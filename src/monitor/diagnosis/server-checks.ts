@@ -6,6 +6,7 @@ import type { IssuerStatus } from "../../auth/oidc/issuer-keys.ts";
 import { plural } from "../../base/plural.ts";
 import type { PacingReceiver } from "../../broker/connection/pacing-report.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
+import { goTime } from "../../formats/go-time.ts";
 import type { Fields } from "../../formats/json-fields.ts";
 import { upgradeAdvice } from "../../formats/protocol-level.ts";
 import type { ServerOnlyCertificate } from "../../ports/tls.ts";
@@ -200,6 +201,21 @@ export function* checkConnections(varz: Fields): Iterable<Finding> {
  * Findings can be read without a login, so this one does not name the user or the account that is
  * open.
  */
+/**
+ * The finding omits the reason, because that can quote the configuration file, and the monitoring
+ * port may be open.
+ */
+export function failedReload(endNanos: bigint): Finding {
+  return {
+    check: "reload_failed",
+    severity: "warning",
+    subject: "configuration",
+    problem: `the reload at ${goTime(endNanos)} was rejected, so the running configuration is not the one in the file`,
+    advice:
+      'the log line "Failed to reload server configuration" has the reason: correct the file and reload, or restart the server if the change needs that',
+  };
+}
+
 export function openListener(peer: string, host: string): Finding {
   return {
     check: "no_authentication",

@@ -3,7 +3,7 @@
 import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
-import type { LostQuorum } from "../../jetstream/public/status.ts";
+import type { LostQuorum, SharedHost } from "../../jetstream/public/status.ts";
 import { type Finding, formatRanges, nearLimit } from "./diagnostic.ts";
 
 const silentSeconds = 30;
@@ -86,6 +86,18 @@ export function* checkReplicaFiles(stream: StreamName, files: ReplicaFiles): Ite
       advice: "check the disk (dmesg, smartctl); the server log names the files",
     };
   }
+}
+
+export function onSharedHost({ account, name, replicas, servers, spare }: SharedHost): Finding {
+  const loss = 2 * servers.length >= replicas ? "costs the stream its quorum" : "takes them all";
+  return {
+    check: "replicas_share_host",
+    severity: "warning",
+    subject: `stream '${account} > ${name}'`,
+    asset: [account, name],
+    problem: `${servers.length} of its ${replicas} replicas (${servers.join(", ")}) are on one host, whose failure ${loss}, although ${spare} on another host has room`,
+    advice: `move one of them: nats stream cluster peer-remove ${name} ${servers.at(-1)}`,
+  };
 }
 
 export function leaderless(stream: StreamName): Finding {

@@ -307,7 +307,8 @@ describeFabrics("inspection", (implementation) => {
     const selected = clients.map(
       (client) => client.send(publish)[0]?.startsWith("traced") === true,
     );
-    expect(selected).toEqual([isSelected, false]);
+    // The headers are selected for every user, so that the server can name the sender of a rollup.
+    expect(selected).toEqual([isSelected, isSelected && publish.startsWith("HPUB")]);
   });
 
   test("selects the subjects that the account lists for restricted and for confined users", () => {

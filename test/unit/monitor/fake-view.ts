@@ -205,6 +205,10 @@ export class FakeView implements ServerView {
 
   readonly meter: LoadMeter = new LoadMeter();
 
+  lastReload(): null {
+    return null;
+  }
+
   load(): LoadWindow {
     return this.meter.window();
   }

@@ -35,6 +35,8 @@ export interface StagedBatch {
 interface AtomicBatch extends StagedBatch {
   readonly staged: StagedMessage[];
   stagedBytes: number;
+  /** A change of leader loses it. */
+  rollupSender?: MessageDraft["rollupSender"];
   /** The batch sequence of the last message received. */
   last: number;
 }
@@ -160,6 +162,7 @@ export class AtomicBatches {
     bytes.set(headers, 0);
     bytes.set(draft.body, headers.length);
     batch.staged.push({ subject: draft.subject, bytes, headerLength: headers.length });
+    batch.rollupSender ??= draft.rollupSender;
     batch.stagedBytes += length;
     this.#stagedBytes += length;
     return true;
@@ -170,6 +173,7 @@ export class AtomicBatches {
     const view = new BatchView(core.view, core.config.storage);
     for (const [index, staged] of batch.staged.entries()) {
       const draft = draftOf(staged);
+      draft.rollupSender = batch.rollupSender ?? null;
       if (isEndOfBatch && index === batch.staged.length - 1) {
         // Mark the last stored message, so that readers of the stream can see where the batch ends.
         draft.setHeaders(withHeader(draft.headerBlock, "Nats-Batch-Commit", "1"));

@@ -2,6 +2,7 @@
 // the stream's draft at a message and the plain ones that directly follow it, without copying them,
 // and passes the draft to Publishing.
 
+import type { LoadLabel } from "../../../base/load-cause.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
@@ -25,6 +26,7 @@ const traceDisabled = "trace disabled";
 const maxRunMessageBytes = maxHeaderBytes;
 
 export class Ingest implements Subscriber {
+  readonly loadLabel: LoadLabel;
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #publishing: Publishing;
   readonly #subscriptions: Map<string, Disposable> = new Map();
@@ -43,7 +45,8 @@ export class Ingest implements Subscriber {
    */
   isStale: ((origin: PassingMessage["origin"]) => boolean) | null = null;
 
-  constructor(publishing: Publishing) {
+  constructor(publishing: Publishing, loadLabel: LoadLabel) {
+    this.loadLabel = loadLabel;
     this.#publishing = publishing;
   }
 
@@ -106,6 +109,7 @@ export class Ingest implements Subscriber {
     }
     return {
       holding: this.holding,
+      loadLabel: this.loadLabel,
       trace: (subject) => this.trace(subject),
       deliver: (message) => {
         if (!overlapping.some((reserved) => matches(reserved, message.subject))) {
@@ -145,6 +149,9 @@ export class Ingest implements Subscriber {
     draft.setBody(bytes, rows.bodyStart(row), rows.bodyLength(row));
     if (!this.#readHeaders(bytes, rows.headerStart(row), rows.headerLength(row))) {
       return;
+    }
+    if (draft.headers.has(natsHeader.rollup)) {
+      this.#publishing.identifyRollup(message, draft);
     }
     const plain = maxMessages > 1 ? rows.plainRows(row, maxRunMessageBytes, maxMessages) : 1;
     if (plain > 1) {

@@ -5,6 +5,7 @@
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { MessageContent } from "../../../storage/log/record.ts";
+import type { Remover } from "../../removal-log.ts";
 import { type CostKind, messageCost, runCost } from "../../store/message-cost.ts";
 import { emptyMessage, type MessageRun, messageTag } from "../../store/message-store.ts";
 import { isFastBatchReplyAt } from "./fast-batch-reply.ts";
@@ -71,6 +72,8 @@ export class MessageDraft {
    * The original reply subject of a fast batch that came through a service import. Otherwise "".
    */
   publisherReply = "";
+  /** The client that sent a rollup of all messages, for the log. */
+  rollupSender: Remover = null;
   /**
    * The publisher is a client or leaf node of this server. It is set only for a replicated stream.
    */
@@ -140,6 +143,7 @@ export class MessageDraft {
     this.round = 0;
     this.replyLength = 0;
     this.publisherReply = "";
+    this.rollupSender = null;
     this.hasEnteredHere = false;
     this.sender = unknownSender;
     this.headerLength = 0;

@@ -21,6 +21,7 @@ import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { Expiry } from "../expiry.ts";
 import type { Scans } from "../scans.ts";
+import type { StreamEvents } from "../stream-deps.ts";
 import type { BatchEntry, StreamEntry } from "../stream-entry.ts";
 import { holdOf, nameOf } from "../stream-name.ts";
 import type { StreamView } from "../stream-view.ts";
@@ -49,6 +50,7 @@ export interface PublishedStream extends AdmittingStream, RepublishingStream {
   readonly scans: Scans;
   readonly committer: Committer;
   readonly accountClient: AccountClient;
+  readonly events: Pick<StreamEvents, "onRejected" | "senderOf" | "onRolledUp">;
   readonly batches: { take(draft: MessageDraft): boolean };
   propose(entry: StreamEntry, onCommitted?: OnCommitted): void;
 }
@@ -161,6 +163,13 @@ export class Publishing implements Backlog {
     const hasNoInterest =
       config.retention === "interest" && !this.#stream.isWanted(new TextBytes().set(kept));
     return { stream: config.name, subject: kept, hasNoInterest };
+  }
+
+  /** Notes the sender of a rollup of all messages, while its connection is known. */
+  identifyRollup(message: PassingMessage, draft: MessageDraft): void {
+    if (draft.headers.text(natsHeader.rollup).toLowerCase() === "all") {
+      draft.rollupSender = this.#stream.events.senderOf?.(message) ?? null;
+    }
   }
 
   /**
@@ -288,6 +297,9 @@ export class Publishing implements Backlog {
   }
 
   #stamp(draft: MessageDraft, next: number): void {
+    if (draft.rollup === "all" && !draft.isFromOrigin) {
+      this.#stream.events.onRolledUp?.(draft.rollupSender, this.#stream.view.messages);
+    }
     if (draft.sequence === 0) {
       draft.sequence = next;
     }

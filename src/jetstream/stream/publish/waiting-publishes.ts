@@ -37,6 +37,7 @@ export interface WaitingPublishesDeps {
 interface WaitingPublish {
   readonly subject: string;
   readonly publisherReply: string;
+  readonly rollupSender: MessageDraft["rollupSender"];
   readonly hasEnteredHere: boolean;
   readonly sender: number;
   /** The reply subject, the headers and the body. */
@@ -104,6 +105,7 @@ export class WaitingPublishes {
     const loads = this.#load(draft);
     this.#add({
       subject,
+      rollupSender: draft.rollupSender,
       publisherReply,
       hasEnteredHere,
       sender,
@@ -295,6 +297,7 @@ function fill(draft: MessageDraft, waiting: WaitingPublish): MessageDraft {
   draft.clear();
   draft.subject = waiting.subject;
   draft.publisherReply = waiting.publisherReply;
+  draft.rollupSender = waiting.rollupSender;
   draft.hasEnteredHere = waiting.hasEnteredHere;
   draft.sender = waiting.sender;
   draft.setReply(bytes, 0, replyLength);

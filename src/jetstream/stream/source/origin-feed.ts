@@ -96,7 +96,10 @@ export class OriginFeed {
     this.position = position;
     if (this.#follow(step)) {
       const deliver = this.#core.guarded((message: PassingMessage) => this.#deliver(message));
-      this.#subscription = this.#core.accountClient.subscribe(subject, { deliver });
+      this.#subscription = this.#core.accountClient.subscribe(subject, {
+        deliver,
+        loadLabel: this.#core.load?.storing,
+      });
     }
   }
 

@@ -215,7 +215,7 @@ test("the log names the user who purged or deleted a stream, once", async () => 
     lines.filter((line) => / was /.test(line)).map((line) => line.replace(/ cid \d+,/, "")),
   ).toEqual([
     `JetStream stream 'A > S' was purged of 1 message by user "a", account "A", host "10.0.1.1", server "s1"`,
-    `JetStream stream 'A > S' was deleted by user "a", account "A", host "10.0.1.1", server "s2"`,
-    `JetStream stream '$G > T' was deleted by user "a", account "$G", host "10.0.1.1", server "s3"`,
+    `JetStream stream 'A > S' was deleted with 0 messages (0 bytes) by user "a", account "A", host "10.0.1.1", server "s2"`,
+    `JetStream stream '$G > T' was deleted with 0 messages (0 bytes) by user "a", account "$G", host "10.0.1.1", server "s3"`,
   ]);
 });

@@ -23,6 +23,7 @@ import { Advisories } from "../../../../src/jetstream/client/advisories.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
 import { LocalCatalog } from "../../../../src/jetstream/control/local-catalog.ts";
+import { RemovalLog } from "../../../../src/jetstream/removal-log.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { Scans } from "../../../../src/jetstream/stream/scans.ts";
@@ -417,6 +418,8 @@ export class Stage {
         () => context,
         () => false,
       ),
+      removals: new RemovalLog(log as unknown as Log, { after: () => new DisposableStack() }),
+      configOf: () => null,
       serverName: "S1",
       serverId: "SID",
       version: "2.14.0",
