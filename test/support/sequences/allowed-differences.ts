@@ -47,7 +47,9 @@ export function allowanceFor(model: StreamModel, difference: Difference): string
     return ifGranted(isLower ? "last_per_subject" : "changed filter");
   }
   if (aspect === "unacknowledged") {
-    return isLower ? ifGranted("changed filter") : "";
+    // nats-server does not go back for the jobs of added subjects.
+    const hasGoneBack = difference.hasOracle && model.config.retention === "workqueue";
+    return isLower || hasGoneBack ? ifGranted("changed filter") : "";
   }
   return ["fetch", "timeout", "drain"].includes(step) ? forDeliveries(consumer, difference) : "";
 }
@@ -71,6 +73,13 @@ function forJobs(model: StreamModel, { step, wanted, seen, hasOracle }: Differen
   const before = new Set<number>(JSON.parse(wanted));
   const after = new Set<number>(JSON.parse(seen));
   if (!after.isSubsetOf(before)) {
+    if (
+      hasOracle &&
+      before.isSubsetOf(after) &&
+      after.difference(before).isSubsetOf(model.reserved)
+    ) {
+      return "jobs wait for a worker that has left";
+    }
     const isKept = before.isSubsetOf(after) && after.difference(before).isSubsetOf(model.unproven);
     return hasOracle && isKept ? "jobs stay after a reset or a change of filter" : "";
   }
@@ -81,6 +90,10 @@ function forJobs(model: StreamModel, { step, wanted, seen, hasOracle }: Differen
   // The model has checked that they were finished.
   if (hasOracle && removed.isSubsetOf(model.contested)) {
     return "one worker finishes a job that two match";
+  }
+  const isRefiltered = model.consumers.values().some((one) => one.allowances.has("changed filter"));
+  if (hasOracle && isRefiltered && removed.isSubsetOf(model.unproven)) {
+    return "a worker finishes the older jobs of an added subject";
   }
   const isReleased = hasOracle && removed.isSubsetOf(model.released);
   return isReleased ? "finished jobs are removed with the copy" : "";

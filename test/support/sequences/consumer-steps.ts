@@ -45,6 +45,7 @@ export class ConsumerSteps {
       case "edit":
         return await this.#edit(consumer, step.settings);
       case "delete":
+        this.#model.noteLeaving(consumer);
         this.#model.consumers.delete(consumer.name);
         return errorOf(await this.#api("DELETE", consumer.name));
       case "pause":
@@ -169,10 +170,11 @@ export class ConsumerSteps {
     const config = this.#configOf(name, { ...settings, ...changes });
     const error = errorOf(await this.#put(name, config, "update"));
     if (error === null) {
-      consumer.edited(changes);
       if (changes.filters !== undefined) {
+        this.#model.noteLeaving(consumer, changes.filters);
         this.#model.noteMoved();
       }
+      consumer.edited(changes);
       await this.#awaitDeadLetters(consumer);
     }
     return error;

@@ -128,6 +128,8 @@ export class StreamModel {
   readonly drainedAgain: Set<number> = new Set();
   /** The messages that were stored when a consumer was reset or got another filter. */
   unproven: ReadonlySet<number> = new Set();
+  /** The filters of the consumers that were deleted or changed. No copy drains their jobs. */
+  readonly #formerFilters: (readonly string[] | undefined)[] = [];
   /** The jobs that a copy still needed when it was deleted. */
   readonly released: Set<number> = new Set();
   /** The messages that one consumer has acknowledged while another still wanted them. */
@@ -310,6 +312,24 @@ export class StreamModel {
         this.drainedAgain.add(sequence);
       }
     }
+  }
+
+  /** Call this before a consumer is deleted, or gets the filters `next`. */
+  noteLeaving(consumer: ConsumerModel, next?: readonly string[]): void {
+    const { filters } = consumer.settings;
+    this.#formerFilters.push(filters);
+    // A worker goes back for the jobs of added subjects, even for those that only await a copy.
+    for (const sequence of next && this.config.retention === "workqueue"
+      ? this.sequencesOf(next)
+      : []) {
+      if (!matches(filters, this.stored.get(sequence)?.subject ?? "")) {
+        consumer.acknowledged.delete(sequence);
+      }
+    }
+  }
+
+  get reserved(): ReadonlySet<number> {
+    return new Set(this.#formerFilters.flatMap((filters) => this.sequencesOf(filters)));
   }
 
   noteCopyDeleted(): void {
