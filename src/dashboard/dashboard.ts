@@ -120,6 +120,7 @@ export class Dashboard implements Disposable {
       account: onlyAccountOf(user) || (query.get("account") ?? ""),
       user: query.get("user") ?? "",
       subject: query.get("subject") ?? "",
+      search: query.get("search") ?? "",
       isClosed: query.get("state") === "closed",
       sort: query.get("sort") ?? "",
       cid: numberOf(query, "cid", 0),

@@ -201,7 +201,8 @@ export interface ServerView extends SystemView {
   systemAccount(): string | null;
   accountNames(): readonly string[];
   account(name: string): AccountDetail | undefined;
-  openConnections(): Iterable<ConnectionRecord>;
+  /** All clients, or those with these connection ids. */
+  openConnections(cids?: readonly number[]): Iterable<ConnectionRecord>;
   /** Oldest first. */
   routes(): readonly RouteRecord[];
   /** Changes whenever a server gains its first route or loses its last. */

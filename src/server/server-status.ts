@@ -379,9 +379,10 @@ export class ServerStatus implements ServerView {
     }));
   }
 
-  *openConnections(): Iterable<ConnectionRecord> {
-    const { broker } = this.#from;
-    for (const { session } of broker.connections.clients) {
+  *openConnections(cids?: readonly number[]): Iterable<ConnectionRecord> {
+    const { connections } = this.#from.broker;
+    const clients = cids?.flatMap((cid) => connections.findClient(cid) ?? []);
+    for (const { session } of clients ?? connections.clients) {
       yield session.record();
     }
   }

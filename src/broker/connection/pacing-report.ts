@@ -17,6 +17,14 @@ export interface PacingReceiver {
   readonly cid: number;
   readonly receiver: string;
   readonly publisher: string;
+  /** Both are "" for a route or gateway. An import can connect different accounts. */
+  readonly account: string;
+  readonly publisherAccount: string;
+}
+
+interface Found extends Pick<PacingReceiver, "publisher" | "publisherAccount"> {
+  readonly foundAt: number;
+  readonly loggedAt: number;
 }
 
 interface Period {
@@ -32,8 +40,7 @@ export class PacingReport {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #periods: WeakMap<Publisher, Period> = new WeakMap();
-  readonly #found: Map<Receiver, { publisher: string; foundAt: number; loggedAt: number }> =
-    new Map();
+  readonly #found: Map<Receiver, Found> = new Map();
 
   constructor(clock: Clock, log: Log) {
     this.#clock = clock;
@@ -42,11 +49,16 @@ export class PacingReport {
 
   get receivers(): readonly PacingReceiver[] {
     this.#expire();
-    return Array.from(this.#found, ([{ cid, label }, { publisher }]) => ({
-      cid,
-      receiver: label,
-      publisher,
-    }));
+    return Array.from(
+      this.#found,
+      ([{ cid, label, session }, { publisher, publisherAccount }]) => ({
+        cid,
+        receiver: label,
+        publisher,
+        account: session?.account?.name ?? "",
+        publisherAccount,
+      }),
+    );
   }
 
   noteWait(publisher: Publisher, receiver: Receiver, millis: number, now: number): void {
@@ -70,11 +82,11 @@ export class PacingReport {
     period.totalMillis += millis;
     if (period.totalMillis > periodMillis / 2) {
       this.#periods.delete(publisher);
-      this.#report(publisher.label, period.longest, now);
+      this.#report(publisher, period.longest, now);
     }
   }
 
-  #report(publisher: string, receiver: Receiver, now: number): void {
+  #report({ label: publisher, session }: Publisher, receiver: Receiver, now: number): void {
     this.#expire();
     let loggedAt = this.#found.get(receiver)?.loggedAt;
     if (loggedAt === undefined && this.#found.size >= maxPacingReceivers) {
@@ -86,7 +98,8 @@ export class PacingReport {
         `${receiver.label} - Slow receiver has stalled a publisher for most of the last 10s: ${publisher}`,
       );
     }
-    this.#found.set(receiver, { publisher, foundAt: now, loggedAt });
+    const publisherAccount = session?.account?.name ?? "";
+    this.#found.set(receiver, { publisher, publisherAccount, foundAt: now, loggedAt });
   }
 
   #expire(): void {

@@ -177,6 +177,8 @@ export interface Receiver {
   readonly slot: SlotIndex;
   readonly cid: number;
   readonly label: string;
+  /** A route or gateway has no account. */
+  readonly session?: { readonly account?: { readonly name: string } | null } | null;
   readonly isClosed: boolean;
   blockedState: BlockedState | null;
   /** Null for a client. */

@@ -1,15 +1,24 @@
 // Provides the dashboard's views of the whole cluster: its status, its connections, its streams and
 // the details of one stream.
 
+import { refused } from "../../base/result.ts";
 import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
+import { accountOf, hasServersToItself } from "../../monitor/diagnosis/finding-accounts.ts";
 import type { LoadzOptions } from "../../monitor/pages/loadz.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { serverVersion } from "../../protocol/version.ts";
-import { type ClusterQueries, entriesIn, noReport, type Reply } from "./cluster-queries.ts";
-import { clusterStatus, concerns } from "./cluster-status.ts";
+import {
+  type ClusterQueries,
+  entriesIn,
+  noReport,
+  type QueryKind,
+  type Reply,
+} from "./cluster-queries.ts";
+import { clusterStatus } from "./cluster-status.ts";
 import {
   type ConnectionFilter,
+  isFilteredBy,
   maxListedConnections,
   mergedConnections,
 } from "./connection-reports.ts";
@@ -50,27 +59,30 @@ export class ClusterPages implements Disposable {
       timers.every(rosterMillis, () => queries.roster.observe(), "shared");
   }
 
-  /** Unless `account` is "", the findings about other accounts are omitted. */
-  async status(account: string): Promise<object> {
-    const replies = await this.#queries.queryAll("report", {});
+  /** Unless `viewer` is "", it is the account whose findings are listed. */
+  async status(viewer: string): Promise<object> {
+    const account = hasServersToItself(this.#view, viewer) ? "" : viewer;
+    const replies = await this.#queries.queryAll("report", { account });
     const { name, cluster } = this.#view.identity();
     const own = { name, cluster, state: "up", lastSeenMillis: 0 } as const;
-    const { servers, findings } = clusterStatus([own, ...this.#queries.roster.others()], replies);
+    const { servers, findings } = clusterStatus(
+      [own, ...this.#queries.roster.others()],
+      replies,
+      account,
+    );
     return {
       server: name,
       version: this.#view.software.midgeVersion,
       protocol_version: serverVersion,
       servers,
-      findings: findings.filter((finding) => account === "" || concerns(account, finding)),
+      account,
+      findings: findings.filter((one) => viewer === "" || ["", viewer].includes(accountOf(one))),
     };
   }
 
   /** The /loadz response of one server, or of all for "", beginning with this one. */
   async load(server: string, options: LoadzOptions): Promise<object> {
-    const replies =
-      server === ""
-        ? await this.#queries.queryAll("load", options)
-        : new Map([[server, await this.#queries.queryServer(server, "load", options)]]);
+    const replies = await this.#repliesOf(server, "load", options);
     const servers: JsonObject[] = [];
     const missing: object[] = [];
     for (const [name, reply] of replies) {
@@ -88,16 +100,17 @@ export class ClusterPages implements Disposable {
   async connections({ server, offset, limit, ...filter }: ConnectionsQuery): Promise<object> {
     const count = offset + Math.min(limit, maxRows);
     const query = { ...filter, count };
-    const replies =
-      server === ""
-        ? await this.#queries.queryAll("connections", query)
-        : new Map([[server, await this.#queries.queryServer(server, "connections", query)]]);
+    const replies = await this.#repliesOf(server, "connections", query);
     const indexes = new Map<string, JsonObject>();
     /** The servers whose connections are not listed, and why. */
     const missing = new Map<string, string>();
     let total = 0;
     for (const [name, reply] of replies) {
-      if (reply.ok && typeof reply.value["total"] === "number") {
+      if (
+        reply.ok &&
+        typeof reply.value["total"] === "number" &&
+        isFilteredBy(reply.value, filter)
+      ) {
         indexes.set(name, reply.value);
         total += reply.value["total"];
       } else {
@@ -152,6 +165,22 @@ export class ClusterPages implements Disposable {
 
   [Symbol.dispose](): void {
     this.#timer?.[Symbol.dispose]();
+  }
+
+  /** "" selects all servers. One that is not up has a refusal, so that the page can name it. */
+  async #repliesOf(
+    server: string,
+    kind: QueryKind,
+    query: object,
+  ): Promise<ReadonlyMap<string, Reply>> {
+    if (server !== "") {
+      return new Map([[server, await this.#queries.queryServer(server, kind, query)]]);
+    }
+    const replies = new Map(await this.#queries.queryAll(kind, query));
+    for (const { name } of this.#queries.roster.others()) {
+      replies.getOrInsert(name, refused(noReport.unreachable));
+    }
+    return replies;
   }
 
   /**

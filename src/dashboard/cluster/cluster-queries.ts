@@ -13,16 +13,18 @@ import type { PassingMessage } from "../../broker/message.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { ClusterRoster } from "../../monitor/diagnosis/cluster-roster.ts";
-import type { Finding } from "../../monitor/diagnosis/diagnostic.ts";
 import type { LocalDiagnosis } from "../../monitor/diagnosis/local-diagnosis.ts";
 import { loadz } from "../../monitor/pages/loadz.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
 import { AssetHistory } from "./asset-history.ts";
 import { connectionIndex, connectionRows } from "./connection-reports.ts";
+import { FindingLists } from "./finding-lists.ts";
 import { type IndexEntry, streamDetail, streamIndex, streamRows } from "./stream-reports.ts";
 
 const replyTimeoutMillis = 1500;
+/** For a scan of all connections. The page itself waits for five seconds. */
+const scanTimeoutMillis = 3500;
 const maxRunningQueries = 64;
 /** All viewers share one run of the checks for this long. */
 const reportCacheMillis = 500;
@@ -34,6 +36,7 @@ export const noReport = {
   unsupported: "it runs nats-server or an earlier release, or has no system account",
   guarded: "it requires http_auth, and the server that you are viewing does not",
   down: "it is not a running server of this cluster",
+  unreachable: "it is down or unreachable",
   tooLarge: "its report is larger than max_payload",
   busy: "it is busy with other dashboard requests",
 } as const;
@@ -56,11 +59,8 @@ export type QueryKind =
   | "load";
 export type Reply = Result<JsonObject, string>;
 
-/**
- * One failed server can cause a finding for every stream. Further findings of a check are only
- * counted.
- */
-const maxFindingsPerCheck = 100;
+/** Returns the server's report with the findings of one account, or with all findings for "". */
+type ReportFor = (account: string) => object;
 
 export class ClusterQueries implements Disposable {
   readonly roster: ClusterRoster;
@@ -68,7 +68,7 @@ export class ClusterQueries implements Disposable {
   readonly #work: JobQueue;
   readonly #history: AssetHistory;
   readonly #subscription: Disposable | undefined;
-  #report: Promise<string> | null = null;
+  #report: Promise<ReportFor> | null = null;
   #reportExpiryMillis = 0;
   #running = 0;
   #isDisposed = false;
@@ -100,7 +100,7 @@ export class ClusterQueries implements Disposable {
       return await this.queryLocal(kind, query);
     }
     const isUp = this.roster.others().some(({ name, state }) => name === server && state === "up");
-    return isUp ? await this.#request(server, this.#bodyOf(kind, query)) : refused(noReport.down);
+    return isUp ? await this.#request(server, kind, query) : refused(noReport.down);
   }
 
   /**
@@ -109,9 +109,10 @@ export class ClusterQueries implements Disposable {
    */
   async queryAll(kind: QueryKind, query: object): Promise<ReadonlyMap<string, Reply>> {
     const { view } = this.#deps;
-    const body = this.#bodyOf(kind, query);
     const others = this.roster.others().filter(({ state }) => state === "up");
-    const remote = others.map(async ({ name }) => [name, await this.#request(name, body)] as const);
+    const remote = others.map(
+      async ({ name }) => [name, await this.#request(name, kind, query)] as const,
+    );
     const local = await this.queryLocal(kind, query);
     return new Map([[view.identity().name, local], ...(await Promise.all(remote))]);
   }
@@ -138,7 +139,7 @@ export class ClusterQueries implements Disposable {
     return `$SYS.DASHBOARD.${hash.slice(0, subjectHashLength)}`;
   }
 
-  #request(server: string, body: string): Promise<Reply> {
+  #request(server: string, kind: QueryKind, query: object): Promise<Reply> {
     const { client } = this.#deps;
     const { promise, resolve } = Promise.withResolvers<Reply>();
     // Without responders, the callback runs before `request` returns.
@@ -146,7 +147,8 @@ export class ClusterQueries implements Disposable {
     if (client === null || this.#isDisposed) {
       return Promise.resolve(refused(failure));
     }
-    client.request(this.#subjectOf(server), body, replyTimeoutMillis, (reply) =>
+    const timeoutMillis = kind === "connections" ? scanTimeoutMillis : replyTimeoutMillis;
+    client.request(this.#subjectOf(server), this.#bodyOf(kind, query), timeoutMillis, (reply) =>
       resolve(reply === null ? refused(failure) : replyIn(reply.bodyText())),
     );
     failure = noReport.timeout;
@@ -175,13 +177,23 @@ export class ClusterQueries implements Disposable {
   }
 
   /** Resolves with the reply as JSON text, and never rejects. */
-  #run(query: Fields): Promise<string> {
-    const { view, diagnosis, host } = this.#deps;
-    if (query.string("kind", "") !== "report") {
+  async #run(query: Fields): Promise<string> {
+    const { view, host } = this.#deps;
+    try {
+      if (query.string("kind", "") === "report") {
+        return goJson((await this.#sharedReport())(query.string("account", "")));
+      }
       return this.#running >= maxRunningQueries
-        ? Promise.resolve(errorBody(noReport.busy))
-        : this.#overTurns(listReport(view, this.#history, query));
+        ? errorBody(noReport.busy)
+        : goJson(await this.#overTurns(listReport(view, this.#history, query)));
+    } catch (error) {
+      host.log.error(`Dashboard query: ${containedError(error)}`);
+      return errorBody("it had an internal error");
     }
+  }
+
+  #sharedReport(): Promise<ReportFor> {
+    const { view, diagnosis, host } = this.#deps;
     if (this.#report === null || host.clock.monotonicMillis() >= this.#reportExpiryMillis) {
       this.#reportExpiryMillis = Number.POSITIVE_INFINITY;
       this.#report = this.#overTurns(serverReport(view, diagnosis)).finally(() => {
@@ -191,17 +203,14 @@ export class ClusterQueries implements Disposable {
     return this.#report;
   }
 
-  async #overTurns(work: Gradual<object>): Promise<string> {
+  async #overTurns<T>(work: Gradual<T>): Promise<T> {
     this.#running += 1;
     try {
       // Start in a later turn, so that the work never runs inside the delivery of a message.
       const { load } = this.#deps.host.timers.scheduler;
       const cause = { kind: loadKind.monitoring, client: load.cause.client, stream: null };
       await new Promise<void>((resolve) => this.#work.add("dashboard", resolve));
-      return goJson(await load.charge(cause, () => this.#work.resultOf("dashboard", work)));
-    } catch (error) {
-      this.#deps.host.log.error(`Dashboard query: ${containedError(error)}`);
-      return errorBody("it had an internal error");
+      return await load.charge(cause, () => this.#work.resultOf("dashboard", work));
     } finally {
       this.#running -= 1;
     }
@@ -290,16 +299,9 @@ function replyIn(text: string): Reply {
 /**
  * Builds this server's report for the dashboard's cluster status: its key metrics and its findings.
  */
-function* serverReport(view: ServerView, diagnosis: LocalDiagnosis): Gradual<object> {
-  const findings: Finding[] = [];
-  const counts: Record<string, number> = {};
-  yield* diagnosis.run((finding) => {
-    const count = (counts[finding.check] ?? 0) + 1;
-    counts[finding.check] = count;
-    if (count <= maxFindingsPerCheck) {
-      findings.push(finding);
-    }
-  });
+function* serverReport(view: ServerView, diagnosis: LocalDiagnosis): Gradual<ReportFor> {
+  const lists = new FindingLists();
+  yield* diagnosis.run((finding) => lists.add(finding));
   const { connections, received, sent } = view.traffic();
   const { residentBytes, cpuPercent } = view.process();
   const stored = view.jetStreamStats();
@@ -314,5 +316,6 @@ function* serverReport(view: ServerView, diagnosis: LocalDiagnosis): Gradual<obj
     cpu: cpuPercent,
     stored: stored === null ? undefined : stored.storage + stored.memory,
   };
-  return { stats, findings, counts, others: diagnosis.roster.others() };
+  const others = diagnosis.roster.others();
+  return (account) => ({ stats, ...lists.of(account), others });
 }

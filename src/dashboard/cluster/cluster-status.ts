@@ -11,6 +11,7 @@ import {
   readFindings,
   severities,
 } from "../../monitor/diagnosis/diagnostic.ts";
+import { accountOf, accountRules } from "../../monitor/diagnosis/finding-accounts.ts";
 import { inside, objectsIn } from "../../monitor/diagnosis/page-fields.ts";
 import { noReport, type Reply } from "./cluster-queries.ts";
 
@@ -24,7 +25,6 @@ const causes: readonly Finding["check"][] = [
   "wrong_store",
   "meta_no_quorum",
 ];
-const accountInSubject = /account '([^']{1,256})'/;
 
 export interface ServerRow {
   readonly name: string;
@@ -43,10 +43,12 @@ export interface ClusterStatusBody {
 
 /**
  * `roster` includes this server. `replies` are keyed by server name, and begin with this server's.
+ * Unless `account` is "", only the findings of that account are listed.
  */
 export function clusterStatus(
   roster: readonly RosterEntry[],
   replies: ReadonlyMap<string, Reply>,
+  account = "",
 ): ClusterStatusBody {
   const named = [...replies].flatMap(([name, one]) =>
     one.ok ? [[name, new Fields(one.value)] as const] : [],
@@ -56,18 +58,26 @@ export function clusterStatus(
   const entries = roster.map((entry) => withEarliestContact(contacts.corrected(entry), reports));
   // A server may have failed while its report was awaited.
   const up = new Set(entries.filter(({ state }) => state === "up").map(({ name }) => name));
-  const findings = [
+  const isShown = (finding: Finding): boolean => account === "" || accountOf(finding) === account;
+  const isAsRequested = (report: Fields): boolean => report.string("account", "") === account;
+  const ofServers = [
     ...entries.filter(({ state }) => state === "down").map(serverDown),
     ...[...replies].flatMap(([name, reply]) =>
       reply.ok || !up.has(name) ? [] : [unchecked(name, reply.refusal)],
     ),
     ...contacts.partitions.values(),
+  ];
+  const findings = [
+    ...ofServers.filter(isShown),
     ...mergedFindings(
-      named.map(([name, report]) => contacts.credible(name, readFindings(report))),
+      named.map(([name, report]) => contacts.credible(name, readFindings(report).filter(isShown))),
       new Set(roster.map(({ name }) => `server '${name}'`)),
     ),
-    ...mixedVersions(replies),
-    ...omissions(reports),
+    ...[...mixedVersions(replies)].filter(isShown),
+    ...omissions(reports.filter(isAsRequested)),
+    ...named.flatMap(([name, report]) =>
+      isAsRequested(report) ? [] : [...uncheckedFor(account, name, report)],
+    ),
   ].sort((one, other) => Number(causes.includes(other.check)) - Number(causes.includes(one.check)));
   const servers = entries.map(({ name, cluster, state, lastSeenMillis }) => {
     const reply = replies.get(name);
@@ -216,13 +226,21 @@ function* mergedFindings(
 }
 
 /**
- * Whether a user of the account is shown the finding: it is about that account, or about no account
- * in particular.
+ * A server of the previous release lists the findings of all accounts, whatever was requested. If
+ * it has omitted some, they may be this account's.
  */
-export function concerns(account: string, finding: Finding): boolean {
-  const { asset, subject } = finding;
-  const owner = asset?.[0] ?? finding.account ?? accountInSubject.exec(subject)?.[1];
-  return owner === undefined || owner === account;
+function* uncheckedFor(account: string, server: string, report: Fields): Iterable<Finding> {
+  const hasOmitted = [...omissions([report])].some(({ check }) => accountRules[check] !== "server");
+  if (hasOmitted) {
+    yield {
+      check: "server_unchecked",
+      severity: "warning",
+      subject: `server '${server}'`,
+      account,
+      problem: "it runs an earlier release, which may have omitted findings of this account",
+      advice: "finish the upgrade of the cluster",
+    };
+  }
 }
 
 /**

@@ -1,5 +1,5 @@
 // Reports this server's part of the dashboard's list of connections, and merges the parts of all
-// servers. The filters, the sort orders and the rows are those of /connz.
+// servers. The sort orders, the rows and most filters are those of /connz.
 
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
@@ -13,6 +13,7 @@ import {
   subscriptionBody,
 } from "../../monitor/pages/connz.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
+import { collide } from "../../subjects/overlap.ts";
 
 /** The list of connections can be paged this far. Filters and sort orders reach the others. */
 export const maxListedConnections = 10_000;
@@ -24,6 +25,8 @@ export interface ConnectionFilter {
   readonly account: string;
   readonly user: string;
   readonly subject: string;
+  /** A part of the name, the address or the MQTT client ID, in any case. */
+  readonly search: string;
   readonly isClosed: boolean;
   readonly sort: string;
   /** If this is not 0, only this connection is listed, with its subscriptions. */
@@ -50,6 +53,49 @@ export function connzOptionsOf(query: Fields): ConnzOptions {
   };
 }
 
+/** Adds the filters that /connz lacks: the search, and the subject for closed connections. */
+function eachMatch(
+  view: ServerView,
+  query: Fields,
+  visit: (connection: Listed) => void,
+  cids?: readonly number[],
+): Gradual<void> {
+  const options = connzOptionsOf(query);
+  const search = query.string("search", "").toLowerCase();
+  const subject = options.filterSubject;
+  return eachConnection(
+    view,
+    options,
+    (connection) => {
+      const hadSubscription =
+        subject === "" ||
+        subject === ">" ||
+        !("subscriptionList" in connection) ||
+        connection.subscriptionList.some((one) => collide(subject, one.subject));
+      if (hadSubscription && (search === "" || isFound(connection, search))) {
+        visit(connection);
+      }
+    },
+    cids,
+  );
+}
+
+function isFound({ name, mqttClient, address, port }: Listed, search: string): boolean {
+  return (
+    name.toLowerCase().includes(search) ||
+    mqttClient.toLowerCase().includes(search) ||
+    (address !== "" && `${address}:${port}`.includes(search))
+  );
+}
+
+/**
+ * Whether the index reflects the whole filter. The previous release applies only that of /connz.
+ */
+export function isFilteredBy(index: JsonObject, filter: ConnectionFilter): boolean {
+  const isPlain = filter.search === "" && !(filter.isClosed && filter.subject !== "");
+  return isPlain || index["searched"] === true;
+}
+
 function firstEntries<Item extends Entry | ServerEntry>(
   sort: string,
   count: number,
@@ -68,12 +114,12 @@ export function* connectionIndex(view: ServerView, query: Fields): Gradual<objec
   const { key } = orderOf(options.sort, view.nowNanos());
   const first = firstEntries<Entry>(options.sort, Math.max(0, query.integer("count", 0)));
   let total = 0;
-  yield* eachConnection(view, options, (connection) => {
+  yield* eachMatch(view, query, (connection) => {
     const value = key(connection);
     first.add([typeof value === "bigint" ? Number(value) : value, connection.id]);
     total += 1;
   });
-  return { total, entries: first.items() };
+  return { total, entries: first.items(), searched: true };
 }
 
 /**
@@ -101,20 +147,25 @@ export function* mergedConnections(
 /** Returns the rows of the connections in `cids` that still pass the filters. */
 export function* connectionRows(view: ServerView, query: Fields): Gradual<object> {
   const options = connzOptionsOf(query);
-  const wanted = new Set(query.array("cids"));
+  const wanted = new Set(query.array("cids").filter((cid) => typeof cid === "number"));
   const { id, name } = view.identity();
   const rows: object[] = [];
-  yield* eachConnection(view, options, (connection) => {
-    if (wanted.has(connection.id)) {
-      rows.push({
-        ...connectionBody(view, options, connection, view.nowNanos()),
-        server: name,
-        server_id: id,
-        subscriptions_list_detail:
-          options.connectionId === 0 ? undefined : firstSubscriptions(view, connection),
-      });
-    }
-  });
+  yield* eachMatch(
+    view,
+    query,
+    (connection) => {
+      if (wanted.has(connection.id)) {
+        rows.push({
+          ...connectionBody(view, options, connection, view.nowNanos()),
+          server: name,
+          server_id: id,
+          subscriptions_list_detail:
+            options.connectionId === 0 ? undefined : firstSubscriptions(view, connection),
+        });
+      }
+    },
+    [...wanted],
+  );
   return { rows };
 }
 

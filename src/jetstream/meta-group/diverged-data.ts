@@ -10,6 +10,8 @@ const maxListedDirectories = 100;
 export interface AsideData {
   /** The stream or the meta state, as log lines name it. */
   readonly subject: string;
+  /** The stream's account. */
+  readonly account?: string;
   readonly directory: string;
 }
 

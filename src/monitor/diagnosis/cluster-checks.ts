@@ -38,11 +38,12 @@ export function jetStreamStopped({ name }: RosterEntry): Finding {
   };
 }
 
-export function replicaDiverged({ subject, directory }: AsideData): Finding {
+export function replicaDiverged({ subject, account, directory }: AsideData): Finding {
   return {
     check: "replica_diverged",
     severity: "warning",
     subject,
+    ...(account !== undefined && { account }),
     problem:
       "it had changes that the cluster lacks, as after a restore of volumes from different times, and was copied from the leader again",
     advice: `the former data is in ${directory}; delete that directory if you do not need the undone changes`,

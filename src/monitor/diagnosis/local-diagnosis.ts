@@ -1,6 +1,7 @@
 // Runs all checks on the state of this server. The dashboard and the doctor command merge the
 // results of all servers, and /metrics counts them.
 
+import { globalAccountName } from "../../accounts/account-registry.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
@@ -282,6 +283,7 @@ export class LocalDiagnosis {
         check: "hub_disconnected",
         severity: "error",
         subject: "leaf node",
+        account: remote.account ?? globalAccountName,
         problem: missedHub(remote).error,
         advice:
           "no messages pass between this server and its hub: check that the hub is running and reachable, that DNS resolves its name, and the log for connection and authentication errors",
@@ -293,6 +295,7 @@ export class LocalDiagnosis {
           check: "mqtt_drops",
           severity: "warning",
           subject: `MQTT in account '${account}'`,
+          account,
           problem: `${plural(droppedMessages, "message was", "messages were")} dropped because the queue of a session was full`,
           advice:
             "find the sessions with $MQTT.API.SESSION.LIST, and delete those that are abandoned, or set session_expiry or higher queue limits in the mqtt block",

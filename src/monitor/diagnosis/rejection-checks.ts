@@ -190,7 +190,7 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
 export function* checkClientRejections(all: readonly RejectionSeries[]): Iterable<Finding> {
   for (const series of all) {
     const { target } = series;
-    yield* findingOf(series, { subject: target === "" ? "connections" : `account '${target}'` });
+    yield* findingOf(series, target === "" ? { subject: "connections" } : aboutAccount(target));
   }
 }
 
@@ -202,15 +202,19 @@ export function* checkJetStreamRejections({ name, rejections }: ApiAccount): Ite
     yield* findingOf(
       series,
       series.target === ""
-        ? { subject: `account '${name}'` }
+        ? aboutAccount(name)
         : { subject: `${kind} '${asset.join(" > ")}'`, asset },
     );
   }
 }
 
+function aboutAccount(account: string): Pick<Finding, "subject" | "account"> {
+  return { subject: `account '${account}'`, account };
+}
+
 function* findingOf(
   { cause, count }: RejectionSeries,
-  about: Pick<Finding, "subject" | "asset">,
+  about: Pick<Finding, "subject" | "account" | "asset">,
 ): Iterable<Finding> {
   const [check, severity, noun, why, advice] = rules[cause];
   if (check !== "access_denied" || count >= minDenials) {
@@ -245,7 +249,7 @@ export function* checkAccountStorage(
       yield {
         check: "storage_limit",
         severity: "warning",
-        subject: `account '${account.name}'`,
+        ...aboutAccount(account.name),
         problem: `${friendlyBytes(used)} of ${friendlyBytes(max)} ${word} are used: new messages are rejected at the limit`,
         advice: rules.accountStorage[4],
       };

@@ -150,7 +150,7 @@ export function* checkHealth(healthz: Fields): Iterable<Finding> {
         /^(?:OIDC issuer |JetStream storage is stalled)/.test(problem)
       )
     ) {
-      yield healthFinding(problem);
+      yield { ...healthFinding(problem), ...accountIn(error) };
     }
   }
   // The stream checks report the warnings about streams in more detail.
@@ -160,11 +160,16 @@ export function* checkHealth(healthz: Fields): Iterable<Finding> {
         check: "consumer_offline",
         severity: "warning",
         subject: "health",
+        ...accountIn(warning),
         problem: warning.string("error", ""),
         advice: "delete the consumer and create it again, or restore its files from a backup",
       };
     }
   }
+}
+
+function accountIn(problem: Fields): Pick<Finding, "account"> {
+  return problem.has("account") ? { account: problem.string("account", "") } : {};
 }
 
 function healthFinding(problem: string): Finding {
@@ -336,12 +341,19 @@ export function* checkStorage(varz: Fields): Iterable<Finding> {
   }
 }
 
-export function pacedPublisher({ cid, receiver, publisher }: PacingReceiver): Finding {
+/** The receiver's account sees the finding, so only the log names another account's publisher. */
+export function pacedPublisher(paced: PacingReceiver): Finding {
+  const { cid, receiver, account, publisherAccount } = paced;
+  const isForeign = account !== "" && publisherAccount !== "" && publisherAccount !== account;
+  const publisher = isForeign
+    ? "a publisher of another account"
+    : `the publisher ${paced.publisher}`;
   return {
     check: "publishers_paced",
     severity: "warning",
     subject: `connection ${cid}`,
-    problem: `${receiver} reads slowly, and has stalled the publisher ${publisher} for most of ten seconds`,
+    ...(account !== "" && { account }),
+    problem: `${receiver} reads slowly, and has stalled ${publisher} for most of ten seconds`,
     advice:
       "give the receiver more bandwidth or CPU, or have it read from a stream; with no_fast_producer_stall, it is disconnected instead",
   };
@@ -352,6 +364,7 @@ export function unloadableAccount({ account, reason, isOutOfDate }: AccountLoadF
     check: "account_jwt",
     severity: isOutOfDate ? "warning" : "error",
     subject: `account '${account}'`,
+    account,
     problem: `its JWT cannot be loaded, so its users are rejected: ${reason}`,
     advice:
       "correct the account, for example with nsc edit account, then push it or reload the configuration that preloads it",

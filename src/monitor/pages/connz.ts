@@ -90,14 +90,17 @@ export function orderOf(sort: string, nowNanos: bigint): ConnectionOrder {
 
 /**
  * Visits the connections that pass the filters. Yields regularly, because there may be too many to
- * scan in one turn.
+ * scan in one turn. If `cids` is given, other open clients are not scanned.
  */
 export function eachConnection(
   view: ServerView,
   options: ConnzOptions,
   visit: (connection: Listed) => void,
+  cids: readonly number[] | undefined = options.connectionId === 0
+    ? undefined
+    : [options.connectionId],
 ): Gradual<void> {
-  return forEachInBatches(ofState(view, options.state), scanBatchSize, (connection) => {
+  return forEachInBatches(ofState(view, options.state, cids), scanBatchSize, (connection) => {
     if (isWanted(view, options, connection)) {
       visit(connection);
     }
@@ -154,9 +157,13 @@ export function connzRefusal({ sort, state, filterSubject, account }: ConnzOptio
   return null;
 }
 
-function* ofState(view: ServerView, state: ConnectionState): Iterable<Listed> {
+function* ofState(
+  view: ServerView,
+  state: ConnectionState,
+  cids?: readonly number[],
+): Iterable<Listed> {
   if (state !== "closed") {
-    yield* view.openConnections();
+    yield* view.openConnections(cids);
     yield* view.leafnodes().map(({ connection }) => connection);
   }
   if (state !== "open") {

@@ -563,6 +563,9 @@ test("a publisher's only receiver paces it, and the log, the metrics and the dia
   const metrics = await servers.get(0, "/metrics");
   expect(metrics).toMatch(/^midge_pacing_receiver\{.*phone.*\} 1$/m);
   expect(metrics).toMatch(/^midge_diagnostics\{.*"publishers_paced".*\} 1$/m);
+  expect(
+    (await servers.finish(servers.fetchJson(0, "/dashboard/cluster")))["findings"],
+  ).toContainEqual(expect.objectContaining({ check: "publishers_paced", account: "A" }));
   await servers.run(20_000);
   expect(await servers.get(0, "/metrics")).not.toContain("phone");
 });

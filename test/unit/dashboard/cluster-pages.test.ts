@@ -12,11 +12,14 @@ type Deps = ConstructorParameters<typeof ClusterPages>;
 type Server = (kind: string, query: { readonly cids?: readonly number[] }) => JsonObject;
 
 /** The viewed server is "a". */
-function pagesOf(servers: Readonly<Record<string, Server>>): ClusterPages {
+function pagesOf(
+  servers: Readonly<Record<string, Server>>,
+  { accounts = [], others = [] }: Readonly<Record<string, readonly string[]>> = {},
+): ClusterPages {
   const queryServer = async (name: string, kind: string, query: object): Promise<unknown> =>
     accepted(servers[name]?.(kind, query) ?? {});
   const queries = {
-    roster: { others: () => [] },
+    roster: { others: () => others.map((name) => ({ name })) },
     inTurns: atOnce,
     queryServer,
     queryLocal: (kind: string, query: object) => queryServer("a", kind, query),
@@ -26,6 +29,8 @@ function pagesOf(servers: Readonly<Record<string, Server>>): ClusterPages {
   const view = {
     options: () => ({ cluster: null }),
     software: {},
+    accountNames: () => accounts,
+    systemAccount: () => "$SYS",
     identity: () => ({ name: "a", cluster: "" }),
   };
   return new ClusterPages(view as object as Deps[0], queries as object as Deps[1], {} as Deps[2]);
@@ -47,16 +52,60 @@ test("ordering keys are shown only to viewers who may see them", () => {
   });
 });
 
-test("the findings for an account omit those about other accounts", async () => {
+const outage = (account: string): object => ({
+  check: "stream_no_quorum",
+  subject: `stream '${account} > S'`,
+  asset: [account, "S"],
+});
+const fullDisk = { check: "disk_space", subject: "disk" };
+
+test("an account is shown only its findings, even by a server that does not filter them", async () => {
   const findings = [
-    { subject: "stream 'A > S'", asset: ["A", "S"] },
-    { subject: "stream 'B > S'", asset: ["B", "S"] },
-    { subject: "MQTT in account 'A'" },
-    { subject: "MQTT in account 'B'" },
-    { subject: "JetStream" },
+    outage("A"),
+    outage("B"),
+    fullDisk,
+    { check: "publishers_paced", subject: "connection 7", problem: "bob reads slowly" },
+    { check: "replica_damaged", subject: "health", problem: "'B > S' could not be recovered" },
   ];
-  expect(await pagesOf({ a: () => ({ findings }) }).status("A")).toMatchObject({
-    findings: [findings[0], findings[2], findings[4]],
+  const pages = pagesOf({ a: () => ({ findings, counts: { certificate: 200 } }) });
+  expect(await pages.status("A")).toMatchObject({ account: "A", findings: [outage("A")] });
+  expect(await pages.status("")).toHaveProperty("findings.length", findings.length + 1);
+});
+
+test("an account is warned, without a count, if a server that does not filter has omitted findings", async () => {
+  const pages = pagesOf({
+    a: () => ({ findings: [outage("B")], counts: { stream_no_quorum: 777 } }),
+  });
+  const status = await pages.status("A");
+  expect(status).toMatchObject({ findings: [{ check: "server_unchecked", severity: "warning" }] });
+  expect(JSON.stringify(status)).not.toMatch(/77|'B/);
+});
+
+test("the global account is shown the findings about the servers unless there are other accounts", async () => {
+  const servers = { a: () => ({ findings: [fullDisk, outage("$G"), outage("$SYS")] }) };
+  expect(await pagesOf(servers, { accounts: ["$G", "$SYS"] }).status("$G")).toMatchObject({
+    findings: [fullDisk, outage("$G")],
+  });
+  expect(await pagesOf(servers, { accounts: ["$G", "$SYS", "A"] }).status("$G")).toMatchObject({
+    findings: [outage("$G")],
+  });
+});
+
+test("a search names the servers that are down, and those that ignore it", async () => {
+  const index = { total: 1, entries: [[0, 1]] };
+  const pages = pagesOf(
+    { a: () => ({ ...index, searched: true }), b: () => index },
+    { others: ["b", "c"] },
+  );
+  const filter = { account: "", user: "", subject: "", isClosed: false, cid: 0, server: "" };
+  expect(
+    await pages.connections({ ...filter, search: "x", sort: "", offset: 0, limit: 3 }),
+  ).toMatchObject({
+    total: 1,
+    missing: [
+      { server: "b", reason: noReport.unsupported },
+      { server: "c", reason: noReport.unreachable },
+    ],
   });
 });
 
@@ -74,7 +123,7 @@ test("the connections of all servers are sorted and paged as one list, which nam
   });
   const filter = { account: "", user: "", subject: "", isClosed: false, cid: 0, server: "" };
   expect(
-    await pages.connections({ ...filter, sort: "pending", offset: 1, limit: 3 }),
+    await pages.connections({ ...filter, search: "", sort: "pending", offset: 1, limit: 3 }),
   ).toMatchObject({
     total: 5,
     connections: [

@@ -36,7 +36,11 @@ export async function rebuild(
     meta.state?.changed.add(name);
   }
   const { account, stream } = replica.location;
-  meta.divergedData.report({ subject: `stream '${account} > ${stream}'`, directory: aside });
+  meta.divergedData.report({
+    subject: `stream '${account} > ${stream}'`,
+    account,
+    directory: aside,
+  });
   registry.settle(replica, null);
 }
 
