@@ -58,7 +58,9 @@ export class SnapshotReceiver {
       return false;
     }
     if (entry.kind === "purge") {
-      this.#stream.replay(entry);
+      // If all of its messages are removed, this replica may have missed a complete purge.
+      const erases = entry.below > this.#stream.store.state.lastSequence;
+      this.#stream.replay({ ...entry, erases });
       this.#next = entry.below;
       return true;
     }
