@@ -13,7 +13,7 @@ export const loadKind = {
   replication: "replication",
   monitoring: "monitoring",
   background: "background",
-  /** Parsing and forwarding API requests, before a server executes them. */
+  /** Receiving API requests and replies, while their operation is not known. */
   apiRouting: "API routing",
 } as const;
 

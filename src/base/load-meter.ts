@@ -5,8 +5,13 @@
 import { backgroundCause, type LoadCause, type LoadClient, type LoadStream } from "./load-cause.ts";
 import { LoadHistory, type LoadPeriod, type LoadWindow } from "./load-history.ts";
 
-/** After this many reads of the clock in a period, frequent spans are sampled. */
-export const maxExactReads = 512;
+/**
+ * Frequent spans are timed exactly while the period has clock reads left, and otherwise sampled. A
+ * period begins with `initialReads`, and each measured span earns up to as many, so long spans are
+ * not sampled.
+ */
+const initialReads = 32;
+const readsPerMilli = 4;
 /** One of this many sampled spans is timed, and counts for all of them. */
 const samplingFactor = 16;
 /** The part of a sample beyond this is a stall, which the other spans did not have. */
@@ -51,13 +56,13 @@ export class LoadMeter {
   #current: LoadSpan = idle;
   #running: { readonly clocks: LoadClocks; readonly history: LoadHistory } | null = null;
   #sinceMillis = 0;
-  #reads = 0;
+  #readsLeft = 0;
   #random = 1;
 
   /** Until this call, the meter tracks causes but measures nothing. */
   start(clocks: LoadClocks): void {
     this.#sinceMillis = clocks.monotonicMillis();
-    this.#reads = 0;
+    this.#readsLeft = initialReads;
     const history = new LoadHistory(this.#sinceMillis, () => clocks.threadCpuMillis());
     this.#running = { clocks, history };
   }
@@ -78,7 +83,7 @@ export class LoadMeter {
 
   /** Opens a span for work that may be frequent and short, such as a chunk of input. */
   sample(kind: string, client: LoadClient | null, stream: LoadStream | null): LoadSpan {
-    return this.#open(kind, client, stream, this.#reads < maxExactReads ? 1 : this.#draw());
+    return this.#open(kind, client, stream, this.#readsLeft >= 1 ? 1 : this.#draw());
   }
 
   /** Opens a span that is timed if the current one is. Outside any span, it is like `sample`. */
@@ -141,12 +146,13 @@ export class LoadMeter {
     const period = history.current;
     if (span.weight > 0) {
       const millis = now - this.#sinceMillis;
+      this.#readsLeft += Math.min(millis * readsPerMilli, initialReads);
       period.add(span, millis + (span.weight - 1) * Math.min(millis, maxSampleMillis), now);
     }
     this.#sinceMillis = now;
-    this.#reads++;
+    this.#readsLeft = Math.max(0, this.#readsLeft - 1);
     if (history.advance(now)) {
-      this.#reads = 0;
+      this.#readsLeft = initialReads;
       for (const listener of this.listeners) {
         listener(period);
       }

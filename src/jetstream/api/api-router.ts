@@ -170,6 +170,8 @@ export class ApiRouter {
     if (route === unknownRequest || !this.#isAcceptedHere(route, relayed, delivery)) {
       return;
     }
+    const { load } = this.#context.timers.scheduler;
+    const span = load.nest(route.kind, load.cause.client, null);
     const isClientWanted =
       this.#dispatch !== null ||
       route.isAnnounced ||
@@ -208,6 +210,7 @@ export class ApiRouter {
     } else {
       this.#dispatch.send(request, (result) => this.#conclude(request, route, result, finish));
     }
+    load.end(span);
   }
 
   /**

@@ -13,7 +13,6 @@ const links: readonly (readonly [path: string, label: string])[] = [
   ["/leafz", "LeafNodes"],
   ["/gatewayz", "Gateways"],
   ["/raftz", "Raft Groups"],
-  ["/loadz", "Load"],
   ["/healthz", "Health Probe"],
   ["/debug/vars", "Expvar"],
 ];

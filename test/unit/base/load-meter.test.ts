@@ -103,6 +103,15 @@ test("a flood of short spans reads the clock rarely, and their shares stay right
   expect(rig.reads).toBeLessThan((4 * rounds) / 12);
 });
 
+test("long spans are never sampled", () => {
+  const rig = new Rig();
+  for (let round = 0; round < 1000; round++) {
+    rig.work("messaging", 2);
+    rig.work("storing", 0.01);
+  }
+  expect(rig.shares("kinds")["messaging"]).toBeCloseTo(0.2, 9);
+});
+
 test("a rare long request among sampled spans is measured exactly", () => {
   const rig = new Rig();
   for (let round = 0; round < 5000; round++) {

@@ -110,6 +110,7 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
     lostQuorum: () => null,
     divergedData: () => [],
     members: () => [],
+    sharedHosts: () => [],
     leads: () => true,
     progressOf: () => progress,
   };
