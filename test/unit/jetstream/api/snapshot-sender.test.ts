@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { backgroundCause } from "../../../../src/base/load-cause.ts";
 import { SnapshotSender } from "../../../../src/jetstream/api/snapshot-sender.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { passing, StageAccountClient } from "./stage-account-client.ts";
@@ -14,6 +15,7 @@ function sending(): {
   const time = new SimulatedTime();
   const ends: (string | null)[] = [];
   new SnapshotSender({
+    cause: backgroundCause,
     accountClient,
     timers: time,
     writer: {
@@ -57,6 +59,7 @@ test("acknowledgements that arrive together release no more than one turn's chun
   const chunk = new Uint8Array(512 << 10);
   accountClient.interest.add(deliverSubject);
   new SnapshotSender({
+    cause: backgroundCause,
     accountClient,
     timers: time,
     writer: { prepare: () => true, take: () => chunk, whenReadable: () => null },
