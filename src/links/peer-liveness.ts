@@ -87,7 +87,10 @@ export class PeerLiveness {
       answerMillis +
       2 * Math.min(link.roundTripMillis, maxRoundTripMillis);
     if (nowMillis < dueMillis) {
-      this.#overdueMillis = null;
+      // A later PING on another link to the same server is no progress.
+      if (sentMillis >= (this.#overdueMillis ?? 0)) {
+        this.#overdueMillis = null;
+      }
       return dueMillis;
     }
     this.#overdueMillis ??= nowMillis;
