@@ -30,7 +30,7 @@ export interface TierUsage {
   readonly consumers: number;
   /**
    * How many of `consumers` belong to streams with more replicas, and count here for their own
-   * replica count. Servers before 1.10.0 count those with their stream.
+   * replica count.
    */
   readonly ofOtherTiers: number;
 }

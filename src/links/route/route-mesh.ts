@@ -214,7 +214,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   }
 
   /**
-   * Older Midge versions may wait 30 s before they redial one of their connections, so this server
+   * A peer may be slow to redial one of its connections, or may have given up, so this server
    * completes the set.
    */
   #dialStalled(earlier: readonly RoutedServer[]): void {

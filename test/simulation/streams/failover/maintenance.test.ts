@@ -450,7 +450,7 @@ test.each(["service", "stream"] as const)(
   120_000,
 );
 
-test("beside a server of an older release nothing is held, and no acknowledged publish is lost or stored twice", async () => {
+test("beside a server without holds nothing is held, and no acknowledged publish is lost or stored twice", async () => {
   const { jetStreamInfo } = Server.prototype;
   using _older = spyOn(Server.prototype, "jetStreamInfo").mockImplementation(function (
     this: Server,
