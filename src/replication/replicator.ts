@@ -487,8 +487,12 @@ export class Replicator {
 
   // --- internals
 
-  /** Sends a heartbeat, and lets the groups repeat what the peer may have missed. */
+  /**
+   * Sends a heartbeat, and lets the groups repeat what the peer may have missed. A peer that shares
+   * no group yet gets one too, so that it is admitted before the first group needs it.
+   */
   #greet(peer: PeerId): void {
+    this.#peers.know(peer);
     this.#peers.postHeartbeat(peer);
     this.#flushLater();
     this.#peerGroups.eachMember(peer, (group, id) => group.connected(id));
