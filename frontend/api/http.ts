@@ -4,6 +4,8 @@
 const root: string = document.documentElement.dataset["root"] ?? "./";
 /** A server that is frozen or cut off does not close its connections. */
 const timeoutMillis = 5000;
+/** Longer than the server waits for the replies to a user's request. */
+const postTimeoutMillis = 20_000;
 
 export class HttpError extends Error {
   readonly status: number;
@@ -23,6 +25,13 @@ export function pathOf(path: string, query: Readonly<Record<string, string | num
 
 export function errorMessage(failure: unknown): string {
   return failure instanceof Error ? failure.message : String(failure);
+}
+
+/** Whether the server or the browser's connection to it failed, or a reply did not arrive. */
+export function isUnanswered(failure: unknown): boolean {
+  return failure instanceof HttpError
+    ? failure.message.endsWith("the request timed out")
+    : failure instanceof TypeError || failure instanceof DOMException;
 }
 
 export async function read<T>(path: string, session = ""): Promise<T> {
@@ -45,6 +54,7 @@ export async function post<T>(path: string, body: object, session = ""): Promise
       ...sessionHeader(session),
     },
     body: JSON.stringify(body),
+    signal: AbortSignal.timeout(postTimeoutMillis),
   });
   const text = await response.text();
   if (!response.ok) {

@@ -7,6 +7,21 @@ import { errorMessage } from "./http.ts";
 const pauseFactor = 3;
 const maxPauseMillis = 5000;
 
+const changes: EventTarget = new EventTarget();
+
+/** Reports that an action of the user may have changed stored data. */
+export function announceChange(): void {
+  changes.dispatchEvent(new Event("change"));
+}
+
+/** Calls back after each action of the user, so that a list can be loaded again. */
+export function useChanges(onChange: () => void): void {
+  useEffect(() => {
+    changes.addEventListener("change", onChange);
+    return () => changes.removeEventListener("change", onChange);
+  });
+}
+
 export interface Fetched<T> {
   /** Null before the first response and after a failure. */
   readonly value: T | null;

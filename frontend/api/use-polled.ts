@@ -2,10 +2,10 @@
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { readAsViewer, type Session, useSession } from "../session/session.ts";
-import { errorMessage } from "./http.ts";
+import { errorMessage, HttpError } from "./http.ts";
 
 export interface Polled<T> {
-  /** Null until the first response. */
+  /** Null until the first response, and once the server has said that there is no such thing. */
   readonly value: T | null;
   /** The error of the last request, or "" if it succeeded. */
   readonly error: string;
@@ -42,7 +42,7 @@ export function usePolled<T>(
         const next = await responseOf<T>(path);
         if (isActive) {
           setState((old) => ({
-            value: next.value ?? (old.viewer === session ? old.value : null),
+            value: next.value ?? (old.viewer === session && !next.isMissing ? old.value : null),
             error: next.error,
             viewer: session,
           }));
@@ -78,10 +78,11 @@ export function usePolled<T>(
   return state.viewer === session ? state : { value: null, error: "" };
 }
 
-async function responseOf<T>(path: string): Promise<Polled<T>> {
+async function responseOf<T>(path: string): Promise<Polled<T> & { isMissing?: boolean }> {
   try {
     return { value: await readAsViewer<T>(path), error: "" };
   } catch (failure) {
-    return { value: null, error: errorMessage(failure) };
+    const isMissing = failure instanceof HttpError && failure.status === 404;
+    return { value: null, error: errorMessage(failure), isMissing };
   }
 }

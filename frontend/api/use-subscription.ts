@@ -3,7 +3,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { asUser, fromBase64, textOf } from "../session/session.ts";
-import { errorMessage } from "./http.ts";
+import { errorMessage, isUnanswered } from "./http.ts";
 import { headersIn } from "./stored-messages.ts";
 
 export const maxKeptMessages = 500;
@@ -38,6 +38,8 @@ export interface Subscription {
   readonly isStarted: boolean;
   /** The subscription was interrupted at least once, so messages may have been skipped. */
   readonly hasGaps: boolean;
+  /** The server cannot be reached. The subscription continues when it can. */
+  readonly isInterrupted?: boolean;
   readonly error: string;
 }
 
@@ -71,11 +73,26 @@ export function useSubscription(request: { readonly subject: string } | null): S
     }
     const id = Math.floor(Math.random() * Number.MAX_SAFE_INTEGER);
     let isActive = true;
+    // The response that was lost may have had messages.
+    const poll = (): Promise<Batch | null> =>
+      asUser<Batch>("watch", { id, ...request }).catch((failure: unknown) => {
+        if (!isUnanswered(failure)) {
+          throw failure;
+        }
+        setState((before) =>
+          isActive ? { ...before, isInterrupted: true, hasGaps: true } : before,
+        );
+        return null;
+      });
     const follow = async (): Promise<void> => {
       while (isActive) {
-        const batch = document.hidden ? null : await asUser<Batch>("watch", { id, ...request });
-        if (isActive && batch !== null && (batch.messages.length > 0 || batch.isNew)) {
-          setState((before) => withBatch(before, batch));
+        const batch = document.hidden ? null : await poll();
+        if (isActive && batch !== null) {
+          setState((before) =>
+            batch.messages.length > 0 || batch.isNew || before.isInterrupted
+              ? withBatch(before, batch)
+              : before,
+          );
         }
         await new Promise((resolve) => window.setTimeout(resolve, intervalMillis));
       }

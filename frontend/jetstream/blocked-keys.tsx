@@ -11,6 +11,7 @@ import { count, Name, Panel, plural } from "../ui/format.tsx";
 import { type Column, type Cursor, CursorPager, Table } from "../ui/table.tsx";
 import { StreamSettings, skipEffect } from "./effects.ts";
 import { StoredBody } from "./message-body.tsx";
+import { stepwise } from "./stepwise.ts";
 
 const retryPageSize = 200;
 /** A session may have only so many requests in progress. */
@@ -52,12 +53,12 @@ function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element 
       <ActionButton
         title="Retry"
         description={`Delivers message ${seq} again.`}
-        run={() => send(subject, "-NAK")}
+        run={() => send(subject, "-NAK", { reply: true }).then(() => `Retried message ${seq}.`)}
       />
       <ActionButton
         title="Skip"
         {...skipEffect(settings, seq)}
-        run={() => send(subject, "+TERM")}
+        run={() => send(subject, "+TERM", { reply: true }).then(() => `Skipped message ${seq}.`)}
       />
     </>
   ) : null;
@@ -100,19 +101,18 @@ async function retryAll(
 }
 
 function RetryAllButton(props: ConsumerProps): JSX.Element {
-  const [retried, setRetried] = useState(0);
   return (
     <ActionButton
       title="Retry all"
       description="Delivers the failed message of every blocked key again, including those on other pages."
-      run={(_, signal) =>
-        retryAll(props, signal, () => setRetried((before) => before + 1)).finally(() =>
-          setRetried(0),
+      run={(_, run) =>
+        stepwise(
+          run,
+          (done) => `Retried ${plural(done, "message")}`,
+          (onStep) => retryAll(props, run.signal, onStep),
         )
       }
-    >
-      {retried === 0 ? null : <p role="status">{plural(retried, "message")} retried.</p>}
-    </ActionButton>
+    />
   );
 }
 

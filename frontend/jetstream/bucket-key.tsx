@@ -2,18 +2,18 @@
 // delete it.
 
 import type { JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect } from "preact/hooks";
 import type { StreamConfig } from "../api/responses.ts";
 import { messageAt, messagesOf, type StoredMessage } from "../api/stored-messages.ts";
 import { useFollowed } from "../api/use-fetched.ts";
-import { request } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
+import { useDraft } from "../ui/drafts.ts";
 import { bytes, dateTime, ErrorText, Name } from "../ui/format.tsx";
 import { Expandable } from "../ui/message-view.tsx";
 import { Payload, preview } from "../ui/payload.tsx";
 import { compareAndSet, keyOf, operationOf } from "./bucket-keys.ts";
 import { deleteKeyEffect, historyOf, putEffect } from "./effects.ts";
-import { ValueEditor } from "./value-editor.tsx";
+import { type Edited, ValueEditor } from "./value-editor.tsx";
 
 const maxHistory = 64;
 
@@ -32,20 +32,14 @@ interface KeyProps {
   onOpened(change: number): void;
 }
 
-/** Submits the revision that was the latest when its dialog was opened. */
-function ExpectedRevision({ latest }: { readonly latest: number }): JSX.Element {
-  const [revision] = useState(latest);
-  return <input type="hidden" name="expected" value={revision} />;
-}
-
 function Revision(props: KeyProps & { readonly revision: StoredMessage }): JSX.Element {
   const { config, subject, message, revision } = props;
   const { seq, time, size, isTruncated } = revision;
   const operation = operationOf(revision);
   const latest = message?.seq ?? 0;
-  const restore = async (form: FormData): Promise<void> => {
+  const restore = async (): Promise<string> => {
     const whole = isTruncated ? await messageAt(config.name, seq, true) : revision;
-    await compareAndSet(subject, Number(form.get("expected")), whole.bytes);
+    return `Stored as revision ${await compareAndSet(subject, latest, whole.bytes)}.`;
   };
   return (
     <div class="revision">
@@ -64,10 +58,7 @@ function Revision(props: KeyProps & { readonly revision: StoredMessage }): JSX.E
             title="Restore"
             {...putEffect(config, `Stores the value of revision ${seq} as a new revision.`)}
             run={restore}
-            onDone={props.onChanged}
-          >
-            <ExpectedRevision latest={latest} />
-          </ActionButton>
+          />
         </div>
       ) : null}
     </div>
@@ -76,7 +67,7 @@ function Revision(props: KeyProps & { readonly revision: StoredMessage }): JSX.E
 
 function KeyDetails(props: KeyProps): JSX.Element {
   const { config, subject, message, isEditable, onChanged, onOpened } = props;
-  const [edited, setEdited] = useState<StoredMessage | null>(null);
+  const [edited, setEdited] = useDraft<Edited>(`key ${config.name} ${subject}`);
   useEffect(() => {
     onOpened(1);
     return () => onOpened(-1);
@@ -93,7 +84,8 @@ function KeyDetails(props: KeyProps): JSX.Element {
       {edited === null ? null : (
         <ValueEditor
           config={config}
-          original={edited}
+          edited={edited}
+          onInput={(text) => setEdited({ ...edited, text })}
           latest={seq}
           onChanged={onChanged}
           onClose={() => setEdited(null)}
@@ -101,14 +93,17 @@ function KeyDetails(props: KeyProps): JSX.Element {
       )}
       {isEditable && hasValue && edited === null ? (
         <div class="buttons">
-          <button type="button" onClick={() => setEdited(message)}>
+          <button type="button" onClick={() => setEdited({ original: message })}>
             Edit value
           </button>
           <ActionButton
             title="Delete key"
             {...deleteKeyEffect(config, keyOf(subject))}
-            run={() => request(subject, "", { headers: { "KV-Operation": "DEL" } })}
-            onDone={onChanged}
+            run={() =>
+              compareAndSet(subject, seq, "", "KV-Operation: DEL").then(
+                () => `Deleted the key ${keyOf(subject)}.`,
+              )
+            }
           />
         </div>
       ) : null}

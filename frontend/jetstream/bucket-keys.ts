@@ -4,7 +4,7 @@
 import { errorMessage } from "../api/http.ts";
 import { headerOf, type StoredMessage } from "../api/stored-messages.ts";
 import { subjectCounts } from "../api/stream-subjects.ts";
-import { request } from "../session/session.ts";
+import { store } from "../session/session.ts";
 
 export const keysPerPage = 50;
 /**
@@ -76,19 +76,21 @@ export class ConflictError extends Error {}
 
 /**
  * Stores the value only if `revision` is still the key's latest, and otherwise rejects with
- * ConflictError. Revision 0 stands for a key that has no revisions.
+ * ConflictError. Revision 0 stands for a key that has no revisions. Resolves with the new revision.
  */
 export async function compareAndSet(
   subject: string,
   revision: number,
   value: Uint8Array | string,
-): Promise<void> {
-  const headers = { "Nats-Expected-Last-Subject-Sequence": String(revision) };
-  await request(subject, value, { headers }).catch((failure: unknown) => {
+  ...more: readonly string[]
+): Promise<number> {
+  const headers = [`Nats-Expected-Last-Subject-Sequence: ${revision}`, ...more];
+  const { seq } = await store(subject, value, headers).catch((failure: unknown) => {
     throw errorMessage(failure).startsWith("wrong last sequence")
       ? new ConflictError(
-          `Nothing was saved, because the key has changed since revision ${revision}.`,
+          `Nothing was changed, because another client has written it since revision ${revision}.`,
         )
       : failure;
   });
+  return seq;
 }

@@ -4,15 +4,16 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { StreamInfo } from "../api/responses.ts";
-import { messagesOf } from "../api/stored-messages.ts";
-import { useFollowed } from "../api/use-fetched.ts";
-import { request } from "../session/session.ts";
+import { messagesOf, type StoredMessage } from "../api/stored-messages.ts";
+import { useChanges, useFollowed } from "../api/use-fetched.ts";
+import { store } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { count, ErrorText, Panel } from "../ui/format.tsx";
 import { Pager } from "../ui/table.tsx";
 import { Key } from "./bucket-key.tsx";
-import { keysPerPage, maxSearchedKeys, pageOfKeys } from "./bucket-keys.ts";
+import { keysPerPage, maxSearchedKeys, operationOf, pageOfKeys } from "./bucket-keys.ts";
 import { putEffect } from "./effects.ts";
+import { ValueFields, valueIn } from "./value-fields.tsx";
 
 /**
  * The server lists all keys to return one page of them. In a larger bucket, only the values follow
@@ -23,18 +24,17 @@ const maxFollowedKeys = 5000;
 interface PutProps {
   readonly info: StreamInfo;
   readonly prefix: string;
-  onDone(): void;
 }
 
-function PutButton({ info, prefix, onDone }: PutProps): JSX.Element {
+function PutButton({ info, prefix }: PutProps): JSX.Element {
   return (
     <ActionButton
       title="Put a key"
       {...putEffect(info.config, "Sets the key to this value, even if the key exists.")}
-      run={(values) =>
-        request(prefix + String(values.get("key")).trim(), String(values.get("value")))
-      }
-      onDone={onDone}
+      run={async (values) => {
+        const key = String(values.get("key")).trim();
+        return `Stored ${key} as revision ${(await store(prefix + key, await valueIn(values))).seq}.`;
+      }}
     >
       <label>
         Key
@@ -45,12 +45,21 @@ function PutButton({ info, prefix, onDone }: PutProps): JSX.Element {
           title="Letters, digits and - / _ =, with single dots between them"
         />
       </label>
-      <label>
-        Value
-        <textarea name="value" rows={5} />
-      </label>
+      <ValueFields />
     </ActionButton>
   );
+}
+
+/** A deleted key keeps a marker, and only those on the current page are known. */
+function totalText(
+  total: number | undefined,
+  page: readonly { message: StoredMessage | undefined }[],
+): string {
+  if (page.length !== total) {
+    return total === undefined ? "" : `${count(total)}, including deleted keys`;
+  }
+  const deleted = page.filter(({ message }) => !message || operationOf(message) !== "").length;
+  return deleted === 0 ? count(total) : `${count(total - deleted)}, and ${count(deleted)} deleted`;
 }
 
 export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
@@ -81,6 +90,7 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
     list.reload();
     values.reload();
   };
+  useChanges(reload);
   const move = (to: object): void => setView((before) => ({ ...before, ...to }));
   const prefix = `$KV.${stream.slice("KV_".length)}.`;
   const isMirror = config["mirror"] !== undefined;
@@ -92,10 +102,7 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
     }
   }, [total]);
   return (
-    <Panel
-      title="Keys"
-      note={list.isLoading ? "loading…" : total === undefined ? "" : count(total)}
-    >
+    <Panel title="Keys" note={list.isLoading ? "loading…" : totalText(total, values.value ?? [])}>
       <div class="filters">
         <label>
           Key contains
@@ -104,11 +111,7 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
             onChange={(event) => move({ search: event.currentTarget.value.trim(), offset: 0 })}
           />
         </label>
-        {isMirror ? (
-          <em>A mirror is read-only.</em>
-        ) : (
-          <PutButton info={info} prefix={prefix} onDone={reload} />
-        )}
+        {isMirror ? <em>A mirror is read-only.</em> : <PutButton info={info} prefix={prefix} />}
         {!followsKeys && list.value !== null && list.value.keySet !== keySet ? (
           <>
             <button type="button" onClick={reload}>
@@ -138,7 +141,7 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
           />
         ))}
       </ol>
-      {total === 0 && !list.isLoading ? (
+      {total === 0 && !list.isLoading && list.error === "" ? (
         <p class="quiet">{search === "" ? "No keys." : "No matching keys."}</p>
       ) : null}
       <Pager

@@ -2,7 +2,7 @@
 // server errors to fields.
 
 import { errorMessage } from "../api/http.ts";
-import { FieldError } from "../ui/action-button.tsx";
+import { FieldError } from "../ui/field.tsx";
 import { parseSubjects, subjectList } from "../ui/format.tsx";
 import { durationText, nanosPerUnit } from "./durations.ts";
 
@@ -13,7 +13,7 @@ export interface ConfigField {
   readonly key: string;
   readonly label: string;
   /** A list of strings is a choice between them. */
-  readonly kind: "name" | "text" | "list" | "number" | "duration" | readonly string[];
+  readonly kind: "name" | "text" | "lines" | "list" | "number" | "duration" | readonly string[];
   readonly hint?: string;
   /** Matches the server's errors about this field. */
   readonly errors: RegExp;
@@ -117,6 +117,13 @@ function otherSettingsIn(form: FormData): Config | string {
   }
 }
 
+/** A form submits the line breaks of a text area as CRLF. */
+export function typedText({ key }: ConfigField, form: FormData): string {
+  return String(form.get(key) ?? "")
+    .replaceAll("\r\n", "\n")
+    .trim();
+}
+
 /**
  * Throws FieldError if a field's text is invalid. Empty fields are omitted, so that the server's
  * defaults apply.
@@ -127,7 +134,11 @@ export function configOf(fields: readonly ConfigField[], form: FormData): Config
     throw new FieldError(otherField, config);
   }
   for (const field of fields) {
-    const text = String(form.get(field.key) ?? "").trim();
+    const typed = typedText(field, form);
+    const text = typed === "unlimited" && field.hint?.startsWith(typed) ? "" : typed;
+    if (text === "" && field.kind === "name") {
+      throw new FieldError(field.key, "Enter a name.");
+    }
     if (text !== "" && isMetadata(field)) {
       config["metadata"] = { ...(config["metadata"] as Config), [field.key]: text };
     } else if (text !== "") {
@@ -135,27 +146,6 @@ export function configOf(fields: readonly ConfigField[], form: FormData): Config
     }
   }
   return config;
-}
-
-/** The server keeps these metadata keys if an update omits them. */
-const guaranteeKeys: readonly string[] = [
-  "midge.reads",
-  "midge.write_caching",
-  "midge.dead_letter.subject",
-  "midge.order.on_failure",
-];
-
-/** Gives an empty value to each guarantee that the user has removed from the form. */
-export function withRemovals(config: Config, loaded: Config): Config {
-  const removals = Object.entries(loaded["metadata"] ?? {})
-    .filter(([key, value]) => guaranteeKeys.includes(key) && value !== "")
-    .map(([key]) => [key, ""]);
-  return removals.length === 0
-    ? config
-    : {
-        ...config,
-        metadata: { ...Object.fromEntries(removals), ...(config["metadata"] as Config) },
-      };
 }
 
 /**

@@ -5,18 +5,15 @@ import { useContext } from "preact/hooks";
 import type { ConsumerInfo } from "../api/responses.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
+import { dateTime } from "../ui/format.tsx";
 import { linkToConsumers } from "../ui/route.ts";
 import type { Config, ConfigField } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
 import { ResetButton } from "./consumer-reset.tsx";
 import { DefinitionButton } from "./definition.tsx";
-import {
-  deleteConsumerEffect,
-  editConsumerEffect,
-  pauseEffect,
-  StreamSettings,
-} from "./effects.ts";
-import { currentConfig } from "./stream-forms.tsx";
+import { deleteConsumerEffect, pauseEffect, StreamSettings } from "./effects.ts";
+import { filterRemovals } from "./removals.ts";
+import { currentConfig, requireNew } from "./stream-forms.tsx";
 
 const minuteMillis = 60_000;
 const nameField: ConfigField = {
@@ -26,7 +23,7 @@ const nameField: ConfigField = {
   errors: /(?:consumer|durable) name|already exists/,
 };
 const fields: readonly ConfigField[] = [
-  { key: "description", label: "Description", kind: "text", errors: /description/ },
+  { key: "description", label: "Description", kind: "lines", errors: /description/ },
   {
     key: "filter_subjects",
     label: "Filter subjects",
@@ -107,7 +104,12 @@ export function CreateConsumerButton({ stream }: { readonly stream: string }): J
       description={`Creates a durable consumer of ${stream}.`}
       fields={[nameField, ...fields]}
       load={async () => ({})}
-      save={(config) => save(stream, String(config[nameField.key]), config, "create")}
+      save={async (config) => {
+        const name = String(config[nameField.key]);
+        await requireNew("consumer", `CONSUMER.INFO.${stream}.${name}`);
+        await save(stream, name, config, "create");
+        return `Created the consumer ${name}.`;
+      }}
     />
   );
 }
@@ -120,7 +122,10 @@ export function ConsumerActions(props: {
   const { account, stream } = props;
   const { name, paused = false } = props.consumer;
   const settings = useContext(StreamSettings);
-  const pause = (body: object): Promise<unknown> => api(`CONSUMER.PAUSE.${stream}.${name}`, body);
+  const pause = async (until?: number): Promise<string> => {
+    await api(`CONSUMER.PAUSE.${stream}.${name}`, { pause_until: until && new Date(until) });
+    return until === undefined ? `Resumed ${name}.` : `Paused ${name} until ${dateTime(until)}.`;
+  };
   const load = async (): Promise<Config> => {
     const config = await currentConfig(`CONSUMER.INFO.${stream}.${name}`);
     return { ...config, filter_subject: undefined, filter_subjects: filtersOf(config) };
@@ -129,10 +134,17 @@ export function ConsumerActions(props: {
     <div class="buttons">
       <ConfigButton
         title="Edit consumer"
-        {...editConsumerEffect(settings, name)}
+        description={`Saves the settings of ${name} that you change here. Its delivery state is kept.`}
+        removalsOf={async (current, next) =>
+          settings?.retention === "interest"
+            ? filterRemovals(filtersOf(current), filtersOf(next))
+            : ""
+        }
         fields={fields}
         load={load}
-        save={(config) => save(stream, name, config, "update")}
+        save={(config) =>
+          save(stream, name, config, "update").then(() => `Updated the consumer ${name}.`)
+        }
       />
       <DefinitionButton stream={stream} consumer={name} />
       {paused ? (
@@ -140,18 +152,14 @@ export function ConsumerActions(props: {
           key="resume"
           title="Resume"
           description={`Resumes delivery for the consumer ${name}.`}
-          run={() => pause({})}
+          run={() => pause()}
         />
       ) : (
         <ActionButton
           key="pause"
           title="Pause"
           {...pauseEffect(settings, name)}
-          run={(form) =>
-            pause({
-              pause_until: new Date(Date.now() + Number(form.get("minutes")) * minuteMillis),
-            })
-          }
+          run={(form) => pause(Date.now() + Number(form.get("minutes")) * minuteMillis)}
         >
           <label>
             Minutes
@@ -163,7 +171,9 @@ export function ConsumerActions(props: {
       <ActionButton
         title="Delete consumer"
         {...deleteConsumerEffect(settings, name)}
-        run={() => api(`CONSUMER.DELETE.${stream}.${name}`)}
+        run={() =>
+          api(`CONSUMER.DELETE.${stream}.${name}`).then(() => `Deleted the consumer ${name}.`)
+        }
         onDone={() => {
           location.hash = linkToConsumers(account, stream);
         }}

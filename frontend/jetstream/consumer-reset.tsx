@@ -83,9 +83,11 @@ export function ResetButton({
     <ActionButton
       title="Reset"
       {...resetEffect(settings, name)}
-      run={async (form) =>
-        api(`CONSUMER.RESET.${stream}.${name}`, { seq: await sequenceOf(stream, form) })
-      }
+      run={async (form) => {
+        const seq = await sequenceOf(stream, form);
+        const reply = await api<{ reset_seq: number }>(`CONSUMER.RESET.${stream}.${name}`, { seq });
+        return `${name} now delivers from sequence ${reply.reset_seq}.`;
+      }}
     >
       <PositionFields policy={config["deliver_policy"]} />
     </ActionButton>

@@ -49,7 +49,7 @@ function Definition({
 
 export function DefinitionButton(props: DefinitionProps): JSX.Element {
   const area = useRef<HTMLTextAreaElement>(null);
-  const copy = async (): Promise<void> => {
+  const copy = async (): Promise<string> => {
     if (area.current === null) {
       throw new Error("The definition has not been loaded.");
     }
@@ -60,6 +60,7 @@ export function DefinitionButton(props: DefinitionProps): JSX.Element {
         "The browser denied access to the clipboard. Copy the selected text yourself.",
       );
     }
+    return "Copied to the clipboard.";
   };
   const note =
     props.consumer === undefined

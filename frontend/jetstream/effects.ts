@@ -3,7 +3,8 @@
 
 import { type Context, createContext } from "preact";
 import type { StreamConfig, StreamInfo } from "../api/responses.ts";
-import type { Effect } from "../ui/action-button.tsx";
+import type { PublishAck } from "../session/session.ts";
+import type { Effect } from "../ui/action-dialog.tsx";
 import { plural } from "../ui/format.tsx";
 import { durationText } from "./durations.ts";
 import { kindOf, ownName } from "./stream-forms.tsx";
@@ -42,6 +43,12 @@ function displacesMessages(config: Settings): boolean {
 /** Whether the stream deletes a message when its consumers are finished with it. */
 function deletesConsumed(config: Settings): boolean {
   return config?.retention === "interest" || config?.retention === "workqueue";
+}
+
+export function storedText({ stream, seq, duplicate }: PublishAck): string {
+  return duplicate
+    ? `A duplicate of ${seq} in ${stream}; not stored.`
+    : `Stored as ${seq} in ${stream}.`;
 }
 
 /** Joins the sentences that apply. */
@@ -105,10 +112,10 @@ export function deleteMessageEffect(config: Settings, seq: number): Effect {
   return { description, isDestructive: true };
 }
 
-export function purgeEffect({ name }: StreamConfig): Effect {
+export function purgeEffect({ config: { name }, state }: StreamInfo): Effect {
   const { prefix } = kindOf(name);
   const description = sentences(
-    `Permanently deletes all messages in ${name}, or only those on one subject.`,
+    `Permanently deletes the ${plural(state?.messages ?? 0, "message")} in ${name} up to sequence ${state?.last_seq}, or only those on one subject.`,
     prefix === "KV_" && "The keys are deleted with their history, and watchers are not notified.",
     prefix === "OBJ_" && "The objects that they belong to can no longer be read.",
   );
@@ -126,17 +133,6 @@ export function deleteStreamEffect({ config: { name }, state }: StreamInfo): Eff
     description: `Permanently deletes the ${noun} ${ownName(name)} with ${contents ?? messages}.`,
     isDestructive: true,
   };
-}
-
-export function editConsumerEffect(config: Settings, name: string): Effect {
-  const description = sentences(
-    `Updates the consumer ${name}. Its delivery state is kept.`,
-    config?.retention === "interest" &&
-      "With a narrower filter, the stream may permanently delete the messages that no other consumer is waiting for.",
-    config?.retention === "workqueue" &&
-      "If the filter gains subjects, the consumer skips their older messages. They stay in the queue, and a reset to sequence 1 delivers them.",
-  );
-  return { description, canDestroy: config?.retention === "interest" };
 }
 
 export function pauseEffect(config: Settings, name: string): Effect {

@@ -5,12 +5,12 @@ import { useContext, useState } from "preact/hooks";
 import { errorMessage } from "../api/http.ts";
 import { messageAt, type StoredMessage } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
-import { asUser } from "../session/session.ts";
+import { asUser, type PublishAck } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { bytes, ErrorText, Name } from "../ui/format.tsx";
 import { MessageView } from "../ui/message-view.tsx";
 import { saveFile } from "../ui/save-file.ts";
-import { republishEffect, StreamSettings } from "./effects.ts";
+import { republishEffect, StreamSettings, storedText } from "./effects.ts";
 import { exported } from "./message-export.tsx";
 
 interface MessageBodyProps {
@@ -26,14 +26,15 @@ function RepublishButton({ stream, message: { seq, subject } }: MessageBodyProps
     <ActionButton
       title="Republish"
       {...republishEffect(settings, seq)}
-      run={(form) =>
-        asUser("republish", {
+      run={async (form) => {
+        const { ack } = await asUser<{ ack: PublishAck | null }>("republish", {
           stream,
           seq,
           subject: String(form.get("subject")).trim(),
           ack: form.get("target") === "stream",
-        })
-      }
+        });
+        return ack === null ? "Published." : storedText(ack);
+      }}
     >
       <label>
         Subject
@@ -43,7 +44,9 @@ function RepublishButton({ stream, message: { seq, subject } }: MessageBodyProps
         Wait for
         <select name="target">
           <option value="stream">a stream to store it</option>
-          <option value="core">nothing (core NATS)</option>
+          <option value="core" selected={settings?.["no_ack"] === true}>
+            nothing (core NATS)
+          </option>
         </select>
       </label>
     </ActionButton>

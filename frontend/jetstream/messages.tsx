@@ -4,6 +4,7 @@
 import type { JSX } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { MessageQuery, StoredMessage } from "../api/stored-messages.ts";
+import { useChanges } from "../api/use-fetched.ts";
 import { type Search, useSearch } from "../api/use-search.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
@@ -39,6 +40,7 @@ interface MessagesProps {
   readonly route: Route;
   readonly stream: string;
   readonly lastSequence: number;
+  readonly firstSequence: number;
   /** Messages may be deleted. */
   readonly isEditable: boolean;
 }
@@ -256,7 +258,7 @@ export function Messages(props: MessagesProps): JSX.Element {
 }
 
 function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): void }): JSX.Element {
-  const { route, stream, lastSequence, isEditable, onSearch } = props;
+  const { route, stream, firstSequence, lastSequence, isEditable, onSearch } = props;
   const [initial] = useState(() => filterIn(route));
   // Messages that arrive later are only announced, so that the list does not move while the user
   // reads it.
@@ -267,11 +269,13 @@ function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): vo
   };
   const [{ query, newest }, setPage] = useState(() => firstPage(initial));
   const search = useSearch(stream, query);
+  useChanges(() => setPage({ query: { ...query }, newest }));
   const { rest } = search;
   const { before, header = "", text = "" } = query;
   const arrived = lastSequence - newest;
   // With any other retention, the new messages may have left the stream again.
   const isKept = useContext(StreamSettings)?.retention === "limits";
+  const listed = search.messages.filter(({ seq }) => !isKept || seq >= firstSequence);
   const latest = isKept ? `${count(arrived)} new: show the latest` : "Show the latest";
   return (
     <Panel title="Messages">
@@ -293,16 +297,13 @@ function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): vo
           {arrived > 0 ? latest : "Back to the latest"}
         </button>
       ) : null}
-      <SearchStatus search={search} isScan={header !== "" || text !== ""} />
+      <SearchStatus
+        search={{ ...search, messages: listed }}
+        isScan={header !== "" || text !== ""}
+      />
       <ol class="messages">
-        {search.messages.map((message) => (
-          <Message
-            key={message.seq}
-            message={message}
-            stream={stream}
-            isEditable={isEditable}
-            onDeleted={() => setPage({ query: { ...query }, newest })}
-          />
+        {listed.map((message) => (
+          <Message key={message.seq} message={message} stream={stream} isEditable={isEditable} />
         ))}
       </ol>
       {rest === null || rest.count > 0 ? null : (
@@ -323,10 +324,9 @@ interface MessageProps {
   readonly message: StoredMessage;
   readonly stream: string;
   readonly isEditable: boolean;
-  onDeleted(): void;
 }
 
-export function Message({ message, stream, isEditable, onDeleted }: MessageProps): JSX.Element {
+export function Message({ message, stream, isEditable }: MessageProps): JSX.Element {
   const { seq, subject, time, size } = message;
   const settings = useContext(StreamSettings);
   const summary = (
@@ -346,8 +346,9 @@ export function Message({ message, stream, isEditable, onDeleted }: MessageProps
             <ActionButton
               title="Delete message"
               {...deleteMessageEffect(settings, seq)}
-              run={() => api(`STREAM.MSG.DELETE.${stream}`, { seq })}
-              onDone={onDeleted}
+              run={() =>
+                api(`STREAM.MSG.DELETE.${stream}`, { seq }).then(() => `Deleted message ${seq}.`)
+              }
             />
           ) : null}
         </MessageBody>

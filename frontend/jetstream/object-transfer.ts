@@ -2,9 +2,11 @@
 // messages, then one metadata message.
 
 import { sha256 } from "@noble/hashes/sha2.js";
+import { errorMessage } from "../api/http.ts";
 import { messagesOf } from "../api/stored-messages.ts";
-import { api, request, toBase64 } from "../session/session.ts";
+import { api, store, toBase64 } from "../session/session.ts";
 import { saveFile } from "../ui/save-file.ts";
+import { compareAndSet } from "./bucket-keys.ts";
 
 const chunkBytes: number = 128 * 1024;
 const chunksPerRequest = 16;
@@ -52,13 +54,14 @@ export class ObjectStore {
 
   /**
    * Replaces an object of the same name. If the upload fails or is cancelled, that object is kept.
+   * Resolves with the outcome.
    */
   async upload(
     file: File,
     name: string,
     signal: AbortSignal,
     onProgress: (bytes: number) => void,
-  ): Promise<void> {
+  ): Promise<string> {
     const [previous] = await messagesOf(this.#stream, { last: [this.#metadataSubject(name)] });
     const nuid = Array.from(crypto.getRandomValues(new Uint8Array(11)), (byte) =>
       byte.toString(16).padStart(2, "0"),
@@ -68,17 +71,18 @@ export class ObjectStore {
       for (let start = 0; start < file.size; start += chunkBytes) {
         const chunk = new Uint8Array(await file.slice(start, start + chunkBytes).arrayBuffer());
         hash.update(chunk);
-        await request(this.#chunkSubject(nuid), chunk);
+        await store(this.#chunkSubject(nuid), chunk);
         signal.throwIfAborted();
         onProgress(start + chunk.length);
       }
     } catch (failure) {
       await this.#purgeChunks(nuid).catch(() => undefined);
-      throw failure;
+      const reason = signal.aborted ? "The upload was cancelled" : errorMessage(failure);
+      throw new Error(`${reason}. ${name} was not stored.`, { cause: failure });
     }
     // The chunks are kept if this request fails, because the server may have stored the metadata
     // without replying.
-    await this.#putMetadata(this.#metadataSubject(name), {
+    await this.#putMetadata(this.#metadataSubject(name), previous?.seq ?? 0, {
       name,
       nuid,
       size: file.size,
@@ -86,9 +90,9 @@ export class ObjectStore {
       digest: `SHA-256=${base64Url(hash.digest())}`,
     });
     const replaced = previous && objectInfoOf(previous.bytes);
-    if (replaced) {
-      await this.#purgeChunks(replaced.nuid);
-    }
+    return replaced && !replaced.deleted
+      ? this.#freeAfter(`Replaced the object ${name}.`, replaced.nuid)
+      : `Stored the object ${name}.`;
   }
 
   /** Saves the object as a file. Rejects if its digest does not match. */
@@ -126,9 +130,18 @@ export class ObjectStore {
    * `subject` is that of the stored metadata, because client libraries differ in how they encode
    * names outside ASCII.
    */
-  async remove({ name, nuid }: ObjectInfo, subject: string): Promise<void> {
-    await this.#putMetadata(subject, { name, nuid, deleted: true, size: 0, chunks: 0 });
-    await this.#purgeChunks(nuid);
+  async remove({ name, nuid }: ObjectInfo, subject: string, revision: number): Promise<string> {
+    await this.#putMetadata(subject, revision, { name, nuid, deleted: true, size: 0, chunks: 0 });
+    return this.#freeAfter(`Deleted the object ${name}.`, nuid);
+  }
+
+  /** The change has taken effect, even if the user may not purge the chunks. */
+  #freeAfter(outcome: string, nuid: string): Promise<string> {
+    return this.#purgeChunks(nuid).then(
+      () => outcome,
+      (failure: unknown) =>
+        `${outcome} Its former data still takes space: ${errorMessage(failure)}`,
+    );
   }
 
   #chunkSubject(nuid: string, bucket: string = this.#bucket): string {
@@ -144,19 +157,17 @@ export class ObjectStore {
     return `$O.${this.#bucket}.M.${base64Url(name)}`;
   }
 
-  #putMetadata(subject: string, object: ObjectInfo): Promise<unknown> {
+  #putMetadata(subject: string, revision: number, object: ObjectInfo): Promise<unknown> {
     const body = {
       ...object,
       bucket: this.#bucket,
       mtime: new Date(),
       options: { max_chunk_size: chunkBytes },
     };
-    return request(subject, JSON.stringify(body), {
-      headers: { "Nats-Rollup": "sub" },
-    });
+    return compareAndSet(subject, revision, JSON.stringify(body), "Nats-Rollup: sub");
   }
 
-  #purgeChunks(nuid: string): Promise<unknown> {
-    return api(`STREAM.PURGE.${this.#stream}`, { filter: this.#chunkSubject(nuid) });
+  async #purgeChunks(nuid: string): Promise<void> {
+    await api(`STREAM.PURGE.${this.#stream}`, { filter: this.#chunkSubject(nuid) });
   }
 }

@@ -5,24 +5,23 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { errorMessage } from "../api/http.ts";
 import { messagesOf } from "../api/stored-messages.ts";
-import { useFetched } from "../api/use-fetched.ts";
+import { useFollowed } from "../api/use-fetched.ts";
 import { ActionButton } from "../ui/action-button.tsx";
+import type { Run } from "../ui/action-dialog.tsx";
 import { ago, bytes, ErrorText, Name, Panel, share } from "../ui/format.tsx";
-import { CursorPager, Table, useCursor } from "../ui/table.tsx";
+import { CursorPager, emptyText, Table, useCursor } from "../ui/table.tsx";
 import { metadataSubjects, type ObjectInfo, ObjectStore, objectInfoOf } from "./object-transfer.ts";
+import { UnusedChunks } from "./unused-chunks.tsx";
 
 const pageSize = 50;
 
 type Row = ObjectInfo & { readonly time: string; readonly seq: number; readonly subject: string };
 
 function UploadButton({ store }: { readonly store: ObjectStore }): JSX.Element {
-  const [progress, setProgress] = useState("");
-  const upload = (form: FormData, signal: AbortSignal): Promise<void> => {
+  const upload = (form: FormData, { signal, progress }: Run): Promise<string> => {
     const file = form.get("file") as File;
     const name = String(form.get("name")).trim() || file.name;
-    return store
-      .upload(file, name, signal, (sent) => setProgress(share(sent, file.size)))
-      .finally(() => setProgress(""));
+    return store.upload(file, name, signal, (sent) => progress(share(sent, file.size)));
   };
   return (
     <ActionButton
@@ -39,7 +38,6 @@ function UploadButton({ store }: { readonly store: ObjectStore }): JSX.Element {
         Name
         <input name="name" placeholder="the file's name" />
       </label>
-      <p role="status">{progress}</p>
     </ActionButton>
   );
 }
@@ -78,7 +76,7 @@ function ObjectActions({
           title="Delete object"
           isDestructive
           description={`Permanently deletes the object ${object.name}.`}
-          run={() => store.remove(object, object.subject)}
+          run={() => store.remove(object, object.subject, object.seq)}
         />
       )}
       <ErrorText text={error} />
@@ -86,26 +84,42 @@ function ObjectActions({
   );
 }
 
+/** Reads on past the markers of deleted objects, until the page is full. */
+async function pageOfObjects(stream: string, start: number, signal: AbortSignal): Promise<Row[]> {
+  const rows: Row[] = [];
+  for (let before = start; before > 1 && rows.length < pageSize; ) {
+    signal.throwIfAborted();
+    const page = await messagesOf(stream, { subject: metadataSubjects, before, count: pageSize });
+    for (const { bytes: json, time, seq, subject } of page) {
+      const object = objectInfoOf(json);
+      if (object !== null && !object.deleted) {
+        rows.push({ ...object, time, seq, subject });
+      }
+    }
+    before = page.length < pageSize ? 0 : (page.at(-1)?.seq ?? 0);
+  }
+  return rows.slice(0, pageSize);
+}
+
 export function Objects({
   stream,
   lastSequence,
+  subjects,
   isMirror,
 }: {
   readonly isMirror: boolean;
   readonly stream: string;
   readonly lastSequence: number;
+  readonly subjects: number;
 }): JSX.Element {
   const store = new ObjectStore(stream);
   const cursor = useCursor();
-  const before = cursor.position ?? lastSequence + 1;
-  const { value, error } = useFetched(`${stream} ${before} ${lastSequence}`, () =>
-    messagesOf(stream, { subject: metadataSubjects, before, count: pageSize }),
+  const { value, error } = useFollowed(
+    `${stream} ${cursor.position}`,
+    `${lastSequence} ${subjects}`,
+    (signal) => pageOfObjects(stream, cursor.position ?? lastSequence + 1, signal),
   );
-  const rows = (value ?? []).flatMap((message): readonly Row[] => {
-    const { time, seq, subject } = message;
-    const object = objectInfoOf(message.bytes);
-    return object === null || object.deleted ? [] : [{ ...object, time, seq, subject }];
-  });
+  const rows = value ?? [];
   return (
     <Panel title="Objects">
       <div class="filters">
@@ -116,7 +130,10 @@ export function Objects({
         label="Objects"
         rows={rows}
         keyOf={({ seq }) => seq}
-        empty={value === null ? "Loading…" : "No objects."}
+        empty={emptyText(
+          { value, error },
+          cursor.position === undefined ? "No objects." : "No further objects.",
+        )}
         columns={[
           { title: "Name", render: ({ name }) => <Name text={name} /> },
           { title: "Size", isNumber: true, render: ({ size = 0 }) => bytes(size) },
@@ -139,8 +156,9 @@ export function Objects({
       />
       <CursorPager
         cursor={cursor}
-        next={value?.length === pageSize ? (value.at(-1)?.seq ?? null) : null}
+        next={rows.length === pageSize ? (rows.at(-1)?.seq ?? null) : null}
       />
+      {isMirror ? null : <UnusedChunks stream={stream} subjects={subjects} />}
     </Panel>
   );
 }

@@ -2,12 +2,22 @@
 
 import type { JSX } from "preact";
 import type { StreamInfo } from "../api/responses.ts";
-import { api, headersOf, request } from "../session/session.ts";
+import { api, headersOf, send, store } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { oneSubject } from "../ui/format.tsx";
+import { oneSubject, plural } from "../ui/format.tsx";
 import { DefinitionButton } from "./definition.tsx";
-import { deleteStreamEffect, publishEffect, purgeEffect } from "./effects.ts";
-import { EditStreamButton, kindOf, plainStream } from "./stream-forms.tsx";
+import { deleteStreamEffect, publishEffect, purgeEffect, storedText } from "./effects.ts";
+import { EditStreamButton, kindOf, ownName, plainStream } from "./stream-forms.tsx";
+
+async function publish({ config }: StreamInfo, values: FormData): Promise<string> {
+  const [subject, text] = [String(values.get("subject")).trim(), String(values.get("text"))];
+  const headers = headersOf(String(values.get("headers")));
+  if (config["no_ack"] !== true) {
+    return storedText(await store(subject, text, headers));
+  }
+  await send(subject, text, { headers });
+  return `Published. ${config.name} does not acknowledge messages.`;
+}
 
 export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Element {
   const { name, subjects = [] } = info.config;
@@ -21,11 +31,7 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
         <ActionButton
           title="Publish a message"
           {...publishEffect(info.config)}
-          run={(values) =>
-            request(String(values.get("subject")).trim(), String(values.get("text")), {
-              headers: headersOf(String(values.get("headers"))),
-            })
-          }
+          run={(values) => publish(info, values)}
         >
           <label>
             Subject
@@ -49,16 +55,23 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
         <ActionButton
           title="Move the leader"
           description="Another replica becomes the leader. Publishes may be delayed briefly."
-          run={() => api(`STREAM.LEADER.STEPDOWN.${name}`)}
+          run={() =>
+            api(`STREAM.LEADER.STEPDOWN.${name}`).then(() => "The leader has stepped down.")
+          }
         />
       )}
-      {info.config["deny_purge"] === true ? null : (
+      {info.config["deny_purge"] === true || info.state === undefined ? null : (
         <ActionButton
           title="Purge"
-          {...purgeEffect(info.config)}
-          run={(values) => {
-            const filter = String(values.get("filter")).trim();
-            return api(`STREAM.PURGE.${name}`, filter === "" ? {} : { filter });
+          {...purgeEffect(info)}
+          run={async (values) => {
+            const filter = String(values.get("filter")).trim() || undefined;
+            const seq = (info.state?.last_seq ?? 0) + 1;
+            const { purged } = await api<{ purged: number }>(`STREAM.PURGE.${name}`, {
+              filter,
+              seq,
+            });
+            return `Purged ${plural(purged, "message")}.`;
           }}
         >
           <label>
@@ -70,7 +83,9 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
       <ActionButton
         title={`Delete ${kind.noun}`}
         {...deleteStreamEffect(info)}
-        run={() => api(`STREAM.DELETE.${name}`)}
+        run={() =>
+          api(`STREAM.DELETE.${name}`).then(() => `Deleted the ${kind.noun} ${ownName(name)}.`)
+        }
         onDone={() => {
           location.hash = kind === plainStream ? "#/streams" : "#/buckets";
         }}

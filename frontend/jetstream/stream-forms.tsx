@@ -5,6 +5,7 @@ import { api, request } from "../session/session.ts";
 import { linkTo } from "../ui/route.ts";
 import { type Config, type ConfigField, parseExact } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
+import { type StreamState, streamRemovals } from "./removals.ts";
 
 const unlimited = "unlimited";
 const maxKeyHistory = 64;
@@ -12,10 +13,10 @@ const nameField: ConfigField = {
   key: "name",
   label: "Name",
   kind: "name",
-  errors: /stream name|bucket name/,
+  errors: /stream name|bucket name|already exists/,
 };
 const sharedFields: readonly ConfigField[] = [
-  { key: "description", label: "Description", kind: "text", errors: /description/ },
+  { key: "description", label: "Description", kind: "lines", errors: /description/ },
   {
     key: "storage",
     label: "Storage",
@@ -146,15 +147,24 @@ function checkHistory({ prefix }: StreamKind, config: Config): void {
   }
 }
 
-async function create(kind: StreamKind, account: string, config: Config): Promise<void> {
+/** The server also reports success if one with the same configuration exists. */
+export async function requireNew(noun: string, infoOperation: string): Promise<void> {
+  if (await api(infoOperation).catch(() => null)) {
+    throw new Error(`This ${noun} already exists.`);
+  }
+}
+
+async function create(kind: StreamKind, account: string, config: Config): Promise<string> {
   const given = String(config["name"]);
   const name = kind.prefix + given;
   if (kind !== plainStream && !/^[\w-]+$/.test(given)) {
     throw new Error("A bucket name may contain only letters, digits, '-' and '_'.");
   }
   checkHistory(kind, config);
+  await requireNew(kind.noun, `STREAM.INFO.${name}`);
   await api(`STREAM.CREATE.${name}`, { subjects: kind.subjectsOf?.(given), ...config, name });
   location.hash = linkTo("stream", account, name);
+  return `Created the ${kind.noun} ${given}.`;
 }
 
 export function CreateButtons({
@@ -196,17 +206,20 @@ export function EditStreamButton({ name }: { readonly name: string }): JSX.Eleme
   return (
     <ConfigButton
       title={`Edit ${kind.noun}`}
-      description={
-        kind === plainStream
-          ? "Lowering a limit permanently deletes the messages beyond it. A change to interest retention deletes those that no consumer is waiting for."
-          : "Lowering a limit permanently deletes the data beyond it."
+      description="Saves the settings that you change here. Those that would delete data need another confirmation."
+      removalsOf={async (current, next) =>
+        streamRemovals(
+          current,
+          next,
+          (await api<{ state: StreamState }>(`STREAM.INFO.${name}`)).state,
+        )
       }
-      canDestroy
       fields={kind.fields}
       load={load}
       save={async (config) => {
         checkHistory(kind, config);
         await api(`STREAM.UPDATE.${name}`, config);
+        return `Updated the ${kind.noun} ${ownName(name)}.`;
       }}
     />
   );

@@ -4,7 +4,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { type SubjectCount, subjectCounts } from "../api/stream-subjects.ts";
-import { useFetched } from "../api/use-fetched.ts";
+import { useChanges, useFetched } from "../api/use-fetched.ts";
 import { count, ErrorText, Name, oneSubject, Panel } from "../ui/format.tsx";
 import { linkTo } from "../ui/route.ts";
 import { Pager, Table } from "../ui/table.tsx";
@@ -22,11 +22,12 @@ function SubjectList({
   filter,
 }: SubjectsProps & { readonly filter: string }): JSX.Element {
   const [offset, setOffset] = useState(0);
-  const { value, error } = useFetched(filter, async () => {
+  const { value, error, reload } = useFetched(filter, async () => {
     const found = await subjectCounts(stream, filter);
     found.counts.sort(([, one], [, other]) => other - one);
     return found;
   });
+  useChanges(reload);
   if (value === null) {
     return error === "" ? <p class="quiet">Loading…</p> : <ErrorText text={error} />;
   }

@@ -3,12 +3,13 @@
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { errorMessage } from "../api/http.ts";
 import type { StreamConfig } from "../api/responses.ts";
 import { headerOf, messageAt, type StoredMessage } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { fromBase64 } from "../session/session.ts";
+import { failureText } from "../ui/action-dialog.tsx";
 import { ErrorText } from "../ui/format.tsx";
+import { showOutcome } from "../ui/outcomes.tsx";
 import { textIn } from "../ui/payload.tsx";
 import { ConflictError, compareAndSet } from "./bucket-keys.ts";
 import { putEffect } from "./effects.ts";
@@ -42,10 +43,17 @@ function draftOf({ bytes, data }: StoredMessage): Draft {
   return { label: "Binary value, in base64", text: data, encode: decode };
 }
 
-interface EditorProps {
-  readonly config: StreamConfig;
+export interface Edited {
   /** The revision that the user began to edit. */
   readonly original: StoredMessage;
+  /** Is missing until the user has typed. */
+  readonly text?: string;
+}
+
+interface EditorProps {
+  readonly config: StreamConfig;
+  readonly edited: Edited;
+  onInput(text: string): void;
   /** The key's latest revision, or 0 if it has none. */
   readonly latest: number;
   onChanged(): void;
@@ -53,7 +61,8 @@ interface EditorProps {
 }
 
 export function ValueEditor(props: EditorProps): JSX.Element {
-  const { config, original, latest, onChanged, onClose } = props;
+  const { config, edited, latest, onChanged, onClose } = props;
+  const { original } = edited;
   const { value: draft, error } = useFetched("", async () =>
     draftOf(original.isTruncated ? await messageAt(config.name, original.seq, true) : original),
   );
@@ -65,11 +74,16 @@ export function ValueEditor(props: EditorProps): JSX.Element {
     setBusy(true);
     try {
       if (draft !== null && input.current !== null) {
-        await compareAndSet(original.subject, revision, draft.encode(input.current.value));
+        const value = draft.encode(input.current.value);
+        const stored = await compareAndSet(original.subject, revision, value);
+        showOutcome(edited, { state: "done", text: `Stored as revision ${stored}.` });
         onClose();
       }
     } catch (reason) {
       setFailure(reason);
+      if (input.current === null) {
+        showOutcome(edited, { state: "failed", text: `Save: ${failureText(reason)}` });
+      }
       setBusy(false);
     }
     onChanged();
@@ -81,13 +95,19 @@ export function ValueEditor(props: EditorProps): JSX.Element {
       {draft === null ? null : (
         <label>
           {draft.label}
-          <textarea ref={input} rows={6} spellcheck={false} defaultValue={draft.text} />
+          <textarea
+            ref={input}
+            rows={6}
+            spellcheck={false}
+            value={edited.text ?? draft.text}
+            onInput={(event) => props.onInput(event.currentTarget.value)}
+          />
         </label>
       )}
       <p class="quiet">
         {description} {hasTtl ? "The new revision has no TTL." : ""}
       </p>
-      <ErrorText text={failure === null ? error : errorMessage(failure)} />
+      <ErrorText text={failure === null ? error : failureText(failure)} />
       <div class="buttons">
         <button
           type="button"

@@ -111,7 +111,7 @@ export function Servers({ status }: { readonly status: ClusterStatus }): JSX.Ele
           <ActionButton
             title="Move the meta leader"
             description="Transfers meta leadership to another server. Requests to create or update streams may be delayed briefly."
-            run={() => api("META.LEADER.STEPDOWN")}
+            run={() => api("META.LEADER.STEPDOWN").then(() => "The meta leader has stepped down.")}
           />
         </div>
       ) : null}

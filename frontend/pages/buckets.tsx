@@ -12,7 +12,7 @@ import { bucketKinds, CreateButtons, type StreamKind } from "../jetstream/stream
 import { useOnlyAccount } from "../session/session.ts";
 import { ago, bytes, count, ErrorText, Name, Panel } from "../ui/format.tsx";
 import type { Route } from "../ui/route.ts";
-import { type Column, Pager, Table } from "../ui/table.tsx";
+import { type Column, emptyText, Pager, Table } from "../ui/table.tsx";
 import { ListFilters, numberCell, StreamLink } from "./streams.tsx";
 
 const limit = 50;
@@ -56,10 +56,9 @@ function List({ kind, route }: { readonly kind: StreamKind; readonly route: Rout
         <Table
           label={title}
           columns={columnsOf(kind)}
-          // A server of an earlier release ignores the prefix.
-          rows={(value?.streams ?? []).filter(({ name }) => name.startsWith(prefix))}
+          rows={value?.streams ?? []}
           keyOf={(row) => `${row.account} ${row.name}`}
-          empty={value === null ? "Loading…" : `No matching ${noun}s.`}
+          empty={emptyText({ value, error }, `No matching ${noun}s.`)}
         />
       )}
       <Pager offset={offset} limit={limit} total={value?.total ?? 0} onMove={setOffset} />

@@ -20,7 +20,7 @@ import {
   serverName,
 } from "../ui/format.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
-import { type Column, Pager, Table } from "../ui/table.tsx";
+import { type Column, emptyText, Pager, Table } from "../ui/table.tsx";
 
 const limit = 50;
 /**
@@ -194,7 +194,7 @@ export function Connections({ route, servers }: ConnectionsProps): JSX.Element {
         keyOf={({ cid, server }) => `${cid} ${server}`}
         sort={sort}
         onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
-        empty={value === null ? "Loading…" : "No matching clients."}
+        empty={emptyText({ value, error }, "No matching clients.")}
       />
       <Pager
         offset={offset}
@@ -258,7 +258,10 @@ function Detail({ server, cid, state, onClose }: DetailProps): JSX.Element {
             <ActionButton
               title="Disconnect"
               description="Closes this client's connection. Most clients reconnect automatically."
-              run={() => request(`$SYS.REQ.SERVER.${one.server_id}.KICK`, JSON.stringify({ cid }))}
+              run={async () => {
+                await request(`$SYS.REQ.SERVER.${one.server_id}.KICK`, JSON.stringify({ cid }));
+                return `Disconnected client ${cid}.`;
+              }}
             />
           ) : null}
           <Table

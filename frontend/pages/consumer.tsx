@@ -15,6 +15,7 @@ import { StreamSettings } from "../jetstream/effects.ts";
 import { StoredBody } from "../jetstream/message-body.tsx";
 import { Message } from "../jetstream/messages.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
+import { Shown } from "../jetstream/shown-asset.tsx";
 import { api, useSession } from "../session/session.ts";
 import {
   ago,
@@ -22,6 +23,7 @@ import {
   count,
   countOrBound,
   Details,
+  dateTime,
   ErrorText,
   LoginHint,
   Name,
@@ -47,7 +49,12 @@ interface ConsumerProps {
 
 function Missed({ messages }: { readonly messages: number }): JSX.Element {
   const removed = <em class="bad">{count(messages)}, removed by the stream's limits</em>;
-  return <>{messages === 0 ? "none" : removed} since the last restart or change of leader</>;
+  return (
+    <>
+      {messages === 0 ? "none" : removed} since the last restart or change of leader. Removals by a
+      limit per subject, a TTL, a rollup or a purge are not counted.
+    </>
+  );
 }
 
 function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
@@ -68,7 +75,7 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
           config["deliver_subject"] === undefined
             ? plural(consumer.num_waiting, "waiting pull")
             : push,
-        Pending: `${countOrBound(consumer.num_pending, consumer.counting)}${consumer.paused === true ? ", paused" : ""}`,
+        Pending: `${countOrBound(consumer.num_pending, consumer.counting)}${consumer.paused === true ? `, paused until ${dateTime(String(config["pause_until"]))}` : ""}`,
         Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
         ...(blocked === 0 ? {} : { Blocked: <em class="bad">{plural(blocked, "key")}</em> }),
         ...(missed === undefined ? {} : { Missed: <Missed messages={missed} /> }),
@@ -135,7 +142,7 @@ function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
   const filters = filtersOf(consumer.config);
   const backlogged = backloggedCount(consumer);
   const wanted = Math.min(pendingListed, consumer.num_pending);
-  const { value, error, reload } = useFetched(`${from} ${wanted} ${filters}`, async () => {
+  const { value, error } = useFetched(`${from} ${wanted} ${filters}`, async () => {
     const subjects = filters.length === 0 ? [""] : filters;
     if (subjects.length > maxFilters) {
       throw new Error(
@@ -169,13 +176,7 @@ function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
       <ErrorText text={error} />
       <ol class="messages">
         {(value ?? []).map((message) => (
-          <Message
-            key={message.seq}
-            message={message}
-            stream={stream}
-            isEditable={false}
-            onDeleted={reload}
-          />
+          <Message key={message.seq} message={message} stream={stream} isEditable={false} />
         ))}
       </ol>
     </Panel>
@@ -183,7 +184,13 @@ function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
 }
 
 /** Finds the stream that stores the dead letter subject. */
-function ConsumerDeadLetters({ subject }: { readonly subject: string }): JSX.Element {
+function ConsumerDeadLetters({
+  account,
+  subject,
+}: {
+  readonly account: string;
+  readonly subject: string;
+}): JSX.Element {
   const { value, error } = useFetched(
     subject,
     async () => {
@@ -194,12 +201,17 @@ function ConsumerDeadLetters({ subject }: { readonly subject: string }): JSX.Ele
       if (stream === undefined) {
         throw new Error(`No stream stores the dead letter subject ${subject}.`);
       }
-      const { state } = await api<{ state: { last_seq: number } }>(`STREAM.INFO.${stream}`);
-      return { stream, lastSequence: state.last_seq };
+      return { name: stream, ...(await api<Required<StreamInfo>>(`STREAM.INFO.${stream}`)) };
     },
     5000,
   );
-  return value === null ? <ErrorText text={error} /> : <DeadLetters {...value} subject={subject} />;
+  return value === null ? (
+    <ErrorText text={error} />
+  ) : (
+    <Shown account={account} stream={value}>
+      <DeadLetters stream={value.name} state={value.state} subject={subject} />
+    </Shown>
+  );
 }
 
 export function Consumer({ route }: { readonly route: Route }): JSX.Element {
@@ -230,25 +242,31 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
   const deadLetterSubject = metadata["midge.dead_letter.subject"] ?? "";
   return (
     <StreamSettings.Provider value={value.config}>
-      <Panel title={title} note={visible(account)}>
-        <ErrorText
-          text={
-            error ||
-            consumer.offline ||
-            (consumer.dead_letters?.problem ?? metadata["midge.dead_letter.problem"] ?? "")
-          }
-        />
-        <Summary {...props} />
-        <ConfigJson config={consumer.config} />
-        {isOwn ? <ConsumerActions {...props} /> : <LoginHint account={account} />}
-      </Panel>
-      <BlockedKeys {...props} cursor={cursor} />
-      {value.history === undefined ? null : <AssetGraphs history={value.history} />}
-      <Unacknowledged {...props} />
-      {isOwn ? <Pending {...props} /> : null}
-      {isOwn && deadLetterSubject !== "" ? (
-        <ConsumerDeadLetters subject={deadLetterSubject} />
-      ) : null}
+      <Shown
+        account={account}
+        stream={{ name: stream, created: value.created }}
+        consumer={consumer}
+      >
+        <Panel title={title} note={visible(account)}>
+          <ErrorText
+            text={
+              error ||
+              consumer.offline ||
+              (consumer.dead_letters?.problem ?? metadata["midge.dead_letter.problem"] ?? "")
+            }
+          />
+          <Summary {...props} />
+          <ConfigJson config={consumer.config} />
+          {isOwn ? <ConsumerActions {...props} /> : <LoginHint account={account} />}
+        </Panel>
+        <BlockedKeys {...props} cursor={cursor} />
+        {value.history === undefined ? null : <AssetGraphs history={value.history} />}
+        <Unacknowledged {...props} />
+        {isOwn ? <Pending {...props} /> : null}
+        {isOwn && deadLetterSubject !== "" ? (
+          <ConsumerDeadLetters account={account} subject={deadLetterSubject} />
+        ) : null}
+      </Shown>
     </StreamSettings.Provider>
   );
 }

@@ -37,7 +37,7 @@ function LiveItem({ message }: { readonly message: LiveMessage }): JSX.Element {
 function Watch(): JSX.Element {
   const [request, setRequest] = useState<{ readonly subject: string } | null>(null);
   const [frozen, setFrozen] = useState<readonly LiveMessage[] | null>(null);
-  const { messages, isStarted, hasGaps, error } = useSubscription(request);
+  const { messages, isStarted, isInterrupted, hasGaps, error } = useSubscription(request);
   const received = messages[0]?.number ?? 0;
   const isSubscribed = request !== null && isStarted && error === "";
   const state =
@@ -74,10 +74,13 @@ function Watch(): JSX.Element {
           Unsubscribe
         </button>
       </form>
-      <ErrorText text={error} />
+      <ErrorText
+        text={isInterrupted && error === "" ? "The server is not responding. Retrying…" : error}
+      />
       {hasGaps ? (
         <p class="warning">
-          Messages may have been skipped, because they arrived too fast or this tab was hidden.
+          Messages may have been skipped, because they arrived too fast, this tab was hidden or the
+          server could not be reached.
         </p>
       ) : null}
       <ol class="messages feed">

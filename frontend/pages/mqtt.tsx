@@ -10,7 +10,7 @@ import { ActionButton } from "../ui/action-button.tsx";
 import { ago, bytes, count, dateTime, ErrorText, LoginHint, Name, Panel } from "../ui/format.tsx";
 import { Expandable } from "../ui/message-view.tsx";
 import { Payload, preview } from "../ui/payload.tsx";
-import { type Column, CursorPager, Pager, Table, useCursor } from "../ui/table.tsx";
+import { type Column, CursorPager, emptyText, Pager, Table, useCursor } from "../ui/table.tsx";
 
 const limit = 50;
 const intervalMillis = 5000;
@@ -82,7 +82,10 @@ function Sessions(): JSX.Element {
           title="Delete session"
           isDestructive
           description={`Permanently deletes the session of ${id}, with its subscriptions and queued messages.`}
-          run={() => request("$MQTT.API.SESSION.DELETE", JSON.stringify({ client_id: id }))}
+          run={async () => {
+            await request("$MQTT.API.SESSION.DELETE", JSON.stringify({ client_id: id }));
+            return `Deleted the session of ${id}.`;
+          }}
           onDone={reload}
         />
       </div>
@@ -107,7 +110,9 @@ function Sessions(): JSX.Element {
         keyOf={(one) => one.client_id}
         columns={[...columns, actions]}
         empty={
-          error.startsWith("no responders") ? "This account does not use MQTT." : "No sessions."
+          error.startsWith("no responders")
+            ? "This account does not use MQTT."
+            : emptyText({ value, error }, "No sessions.")
         }
       />
       <Pager
@@ -135,10 +140,18 @@ function Retained(): JSX.Element {
     intervalMillis,
   );
   const retained = (value ?? []).filter(isCurrent);
+  const isUnused = /^(?:stream not found|no responders)/.test(error);
   return (
     <Panel title="Retained messages">
-      <ErrorText text={/^(?:stream not found|no responders)/.test(error) ? "" : error} />
-      {retained.length === 0 ? <p class="quiet">No retained messages.</p> : null}
+      <ErrorText text={isUnused ? "" : error} />
+      {retained.length === 0 ? (
+        <p class="quiet">
+          {emptyText(
+            isUnused ? { value: [], error: "" } : { value, error },
+            "No retained messages.",
+          )}
+        </p>
+      ) : null}
       <ol class="messages">
         {retained.map((message) => {
           const topic = headerOf(message, "Nmqtt-RTopic");
@@ -162,7 +175,10 @@ function Retained(): JSX.Element {
                   title="Delete retained message"
                   isDestructive
                   description={`New subscribers of ${topic} will no longer receive this message.`}
-                  run={() => api(`STREAM.MSG.DELETE.${retainedStream}`, { seq: message.seq })}
+                  run={async () => {
+                    await api(`STREAM.MSG.DELETE.${retainedStream}`, { seq: message.seq });
+                    return `Deleted the retained message of ${topic}.`;
+                  }}
                   onDone={reload}
                 />
               </Expandable>

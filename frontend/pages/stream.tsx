@@ -16,6 +16,7 @@ import { historyOf, StreamSettings } from "../jetstream/effects.ts";
 import { hasSearch, Messages } from "../jetstream/messages.tsx";
 import { Objects } from "../jetstream/objects.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
+import { Shown } from "../jetstream/shown-asset.tsx";
 import { StreamActions } from "../jetstream/stream-actions.tsx";
 import { kindOf, ownName, plainStream } from "../jetstream/stream-forms.tsx";
 import { Subjects } from "../jetstream/subjects.tsx";
@@ -248,15 +249,24 @@ function contentTabs({ route, info, state }: TabProps): readonly Tab[] {
     title: "Messages",
     render: () => (
       <>
-        {prefix === "OBJ_" ? null : <DeadLetters {...props} />}
-        <Messages {...props} route={route} isEditable={config["deny_delete"] !== true} />
+        {prefix === "OBJ_" ? null : <DeadLetters stream={config.name} state={state} />}
+        <Messages
+          {...props}
+          firstSequence={state.first_seq}
+          route={route}
+          isEditable={config["deny_delete"] !== true}
+        />
         <Subjects account={route.names[0] ?? ""} stream={config.name} />
       </>
     ),
   };
   const keys = (): JSX.Element => <Bucket info={info} />;
   const objects = (): JSX.Element => (
-    <Objects {...props} isMirror={config["mirror"] !== undefined} />
+    <Objects
+      {...props}
+      subjects={state.num_subjects ?? 0}
+      isMirror={config["mirror"] !== undefined}
+    />
   );
   return [
     ...(prefix === "KV_" ? [{ name: "keys", title: "Keys", render: keys }] : []),
@@ -319,14 +329,22 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
               <Summary info={value} />
               {value.tiered_storage && <TierDetails status={value.tiered_storage} />}
               <Origins info={value} />
-              {isOwn ? <StreamActions info={value} /> : <LoginHint account={account} />}
+              {isOwn ? (
+                <Shown account={account} stream={{ name, created: value.created }}>
+                  <StreamActions info={value} />
+                </Shown>
+              ) : (
+                <LoginHint account={account} />
+              )}
             </div>
           </>
         )}
       </Panel>
       {value === null ? null : (
         <StreamSettings.Provider value={value.config}>
-          <Tabs route={route} tabs={tabsOf(route, value, isOwn)} open={openTabIn(route, value)} />
+          <Shown account={account} stream={{ name, created: value.created }}>
+            <Tabs route={route} tabs={tabsOf(route, value, isOwn)} open={openTabIn(route, value)} />
+          </Shown>
         </StreamSettings.Provider>
       )}
     </>

@@ -11,7 +11,7 @@ import { CreateButtons, kindOf, ownName, plainStream } from "../jetstream/stream
 import { useOnlyAccount } from "../session/session.ts";
 import { ago, bytes, count, ErrorText, Name, Panel, subjectList, visible } from "../ui/format.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
-import { type Column, Pager, Table } from "../ui/table.tsx";
+import { type Column, emptyText, Pager, Table } from "../ui/table.tsx";
 
 const limit = 50;
 const maxSubjects = 3;
@@ -157,7 +157,7 @@ export function Streams({ route }: { readonly route: Route }): JSX.Element {
           keyOf={({ account, name }) => `${account} ${name}`}
           sort={sort}
           onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
-          empty={value === null ? "Loading…" : "No matching streams."}
+          empty={emptyText({ value, error }, "No matching streams.")}
         />
       )}
       <Pager

@@ -98,7 +98,13 @@ function MethodFields({ method }: { readonly method: Method }): JSX.Element | nu
   }
 }
 
-export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
+interface LoginProps {
+  /** The server needs no credentials. */
+  readonly isOpen: boolean;
+  onDone?(): void;
+}
+
+export function LoginForm({ isOpen, onDone }: LoginProps): JSX.Element {
   const [method, setMethod] = useState<Method>(isOpen ? "none" : "user");
   const [error, setError] = useState("");
   const [isBusy, setBusy] = useState(false);
@@ -108,57 +114,60 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
     try {
       const user = method === "user" ? String(form.get("user")) : "";
       await logIn(user, (nonce) => fieldsOf(method, form, nonce));
-      leaveLogin();
+      onDone?.();
     } catch (failure) {
       setError(errorMessage(failure));
     }
     setBusy(false);
   };
   return (
+    <form
+      class="login"
+      onSubmit={(event) => {
+        event.preventDefault();
+        void submit(new FormData(event.currentTarget));
+      }}
+    >
+      <label>
+        Method
+        <select value={method} onChange={(event) => setMethod(event.currentTarget.value as Method)}>
+          {methods.map(([name, title]) => (
+            <option key={name} value={name}>
+              {title}
+            </option>
+          ))}
+        </select>
+      </label>
+      <MethodFields method={method} />
+      <details>
+        <summary>More</summary>
+        <label>
+          Inbox prefix, if the user may not subscribe to _INBOX
+          <input name="inbox" placeholder="_INBOX" />
+        </label>
+      </details>
+      {isPlaintext && (method === "user" || method === "token") ? (
+        <p class="error">
+          This page was loaded without TLS, so your credentials can be read on the network. Use
+          HTTPS.
+        </p>
+      ) : null}
+      <ErrorText text={error} />
+      <button type="submit" class="main" disabled={isBusy}>
+        Log in
+      </button>
+    </form>
+  );
+}
+
+export function Login({ isOpen }: LoginProps): JSX.Element {
+  return (
     <Panel title="Log in">
       <p>
         Log in as an account's user to browse its streams, with the permissions that user has as a
         client. Log in as a system account user to disconnect clients and to move the meta leader.
       </p>
-      <form
-        class="login"
-        onSubmit={(event) => {
-          event.preventDefault();
-          void submit(new FormData(event.currentTarget));
-        }}
-      >
-        <label>
-          Method
-          <select
-            value={method}
-            onChange={(event) => setMethod(event.currentTarget.value as Method)}
-          >
-            {methods.map(([name, title]) => (
-              <option key={name} value={name}>
-                {title}
-              </option>
-            ))}
-          </select>
-        </label>
-        <MethodFields method={method} />
-        <details>
-          <summary>More</summary>
-          <label>
-            Inbox prefix, if the user may not subscribe to _INBOX
-            <input name="inbox" placeholder="_INBOX" />
-          </label>
-        </details>
-        {isPlaintext && (method === "user" || method === "token") ? (
-          <p class="error">
-            This page was loaded without TLS, so your credentials can be read on the network. Use
-            HTTPS.
-          </p>
-        ) : null}
-        <ErrorText text={error} />
-        <button type="submit" class="main" disabled={isBusy}>
-          Log in
-        </button>
-      </form>
+      <LoginForm isOpen={isOpen} onDone={leaveLogin} />
     </Panel>
   );
 }

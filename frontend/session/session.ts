@@ -65,7 +65,13 @@ export async function logIn(user: string, fieldsFor: (nonce: string) => Fields):
 export async function logOut(): Promise<void> {
   const session = current?.session ?? "";
   storeSession(null);
+  changed.dispatchEvent(new Event("logout"));
   await post("dashboard/logout", {}, session);
+}
+
+/** Calls back when the user logs out, but not when a session ends by itself. */
+export function onLogout(listener: () => void): void {
+  changed.addEventListener("logout", listener);
 }
 
 /** If the server reports that the session has ended, it is cleared. */
@@ -138,23 +144,23 @@ export function toBase64(data: Uint8Array | string): string {
   return btoa(characters);
 }
 
-/** Parses headers that are written one per line. Throws if a line has no name. */
-export function headersOf(text: string): Readonly<Record<string, string>> {
+/** Lines of the form "Name: value". A name may occur several times. */
+export type Headers = readonly string[];
+
+/** Splits headers that are written one per line. Throws if a line has no name. */
+export function headersOf(text: string): Headers {
   const lines = text.split("\n").filter((line) => line.trim() !== "");
-  return Object.fromEntries(
-    lines.map((line) => {
-      const colon = line.indexOf(":");
-      if (colon < 1) {
-        throw new Error("Write each header as Name: value.");
-      }
-      return [line.slice(0, colon).trim(), line.slice(colon + 1).trim()];
-    }),
-  );
+  if (lines.some((line) => line.indexOf(":") < 1)) {
+    throw new Error("Write each header as Name: value.");
+  }
+  return lines;
 }
 
 interface SendOptions {
-  readonly headers?: Readonly<Record<string, string>>;
+  readonly headers?: Headers;
   readonly reply?: boolean;
+  /** Waits for a stream's acknowledgement, and ignores the replies of other subscribers. */
+  readonly ack?: boolean;
   /** Collects the replies that arrive within a second, instead of only the first. */
   readonly all?: boolean;
 }
@@ -195,6 +201,21 @@ export async function request<T>(
     throw new Error(error.description);
   }
   return reply as T;
+}
+
+export interface PublishAck {
+  readonly stream: string;
+  readonly seq: number;
+  readonly duplicate?: boolean;
+}
+
+/** Publishes a message, and resolves when a stream has stored it. */
+export function store(
+  subject: string,
+  data: Uint8Array | string,
+  headers: Headers = [],
+): Promise<PublishAck> {
+  return request(subject, data, { headers, ack: true });
 }
 
 /** Like `request`, for the JetStream API. */

@@ -2,8 +2,9 @@
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { errorMessage } from "../api/http.ts";
 import { exchange, fromBase64, headersOf, type Reply } from "../session/session.ts";
+import { failureText } from "./action-dialog.tsx";
+import { useDraft } from "./drafts.ts";
 import { ErrorText, latency, Panel } from "./format.tsx";
 import { MessageView } from "./message-view.tsx";
 
@@ -31,14 +32,17 @@ async function submitted(form: FormData, wantsReply: boolean): Promise<Outcome> 
     const status = wantsReply ? `Reply after ${latency(millis)}` : "Published.";
     return { reply, status, error: serviceError(reply) };
   } catch (failure) {
-    return { error: errorMessage(failure) };
+    return { error: failureText(failure) };
   }
 }
 
 /** With `subject`, the form starts with that subject and takes the focus. */
 export function SendForm({ subject = "" }: { readonly subject?: string }): JSX.Element {
   const [{ status = "", error = "", reply }, setOutcome] = useState<Outcome>({});
+  const [draft, setDraft] = useDraft<Readonly<Record<string, FormDataEntryValue>>>("send");
+  const [initial] = useState(draft);
   const payload = useRef<HTMLTextAreaElement>(null);
+  const latest = useRef<FormData | null>(null);
   useEffect(() => {
     if (subject !== "") {
       payload.current?.focus();
@@ -48,27 +52,46 @@ export function SendForm({ subject = "" }: { readonly subject?: string }): JSX.E
     <Panel title="Send">
       <form
         class="stacked"
+        onInput={(event) => setDraft(Object.fromEntries(new FormData(event.currentTarget)))}
         onSubmit={(event) => {
           event.preventDefault();
           setOutcome({ status: "Sending…" });
           const wantsReply = event.submitter?.id !== "publish";
-          void submitted(new FormData(event.currentTarget), wantsReply).then(setOutcome);
+          const form = new FormData(event.currentTarget);
+          latest.current = form;
+          void submitted(form, wantsReply).then(
+            (outcome) => latest.current === form && setOutcome(outcome),
+          );
         }}
       >
         <label>
           Subject
-          <input name="subject" required defaultValue={subject} />
+          <input
+            name="subject"
+            required
+            defaultValue={subject || String(initial?.["subject"] ?? "")}
+          />
         </label>
         {subject.split(".").some((token) => token === "*" || token === ">") ? (
           <em>Replace each wildcard with a value.</em>
         ) : null}
         <label>
           Payload
-          <textarea ref={payload} name="text" rows={4} />
+          <textarea
+            ref={payload}
+            name="text"
+            rows={4}
+            defaultValue={String(initial?.["text"] ?? "")}
+          />
         </label>
         <label>
           Headers, one per line
-          <textarea name="headers" rows={2} placeholder="Name: value" />
+          <textarea
+            name="headers"
+            rows={2}
+            placeholder="Name: value"
+            defaultValue={String(initial?.["headers"] ?? "")}
+          />
         </label>
         <div class="buttons">
           <button type="submit" class="main">

@@ -26,6 +26,16 @@ interface TableProps<Row> {
   readonly empty?: string;
 }
 
+/**
+ * Returns the text for a list without rows, which is not known to be empty before it has loaded.
+ */
+export function emptyText(
+  { value, error }: { readonly value: unknown; readonly error: string },
+  text: string,
+): string {
+  return error !== "" ? "The list could not be loaded." : value === null ? "Loading…" : text;
+}
+
 export function Table<Row>(props: TableProps<Row>): JSX.Element {
   const { columns, rows, sort = "", keyOf, onSort, label, empty = "No entries." } = props;
   const classOf = ({ isNumber = false, isOptional = false }: Column<Row>): string =>

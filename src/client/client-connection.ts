@@ -79,6 +79,8 @@ export interface Request extends Publication {
   readonly timeoutMillis: number;
   /** Collect all replies that arrive before the timeout, not only the first. */
   readonly isForAll?: boolean;
+  /** The replies with other payloads are ignored. */
+  readonly accepts?: (payload: Uint8Array) => boolean;
 }
 
 export interface Joined {
@@ -92,6 +94,7 @@ interface Pending {
   readonly subject: string;
   readonly answers: Answer[];
   readonly isForAll: boolean;
+  readonly accepts: Request["accepts"];
   finish(outcome: Outcome): void;
 }
 
@@ -177,9 +180,9 @@ export class ClientConnection {
     const { promise, resolve } = Promise.withResolvers<Outcome>();
     this.#next += 1;
     const reply = `${this.#inbox}${this.#next}`;
-    const { timeoutMillis, isForAll = false } = wanted;
+    const { subject, timeoutMillis, isForAll = false, accepts } = wanted;
     const answers: Answer[] = [];
-    const pending: Pending = { subject: wanted.subject, answers, isForAll, finish: resolve };
+    const pending: Pending = { subject, answers, isForAll, accepts, finish: resolve };
     this.#pending.add(reply, pending, this.#deps.timers, timeoutMillis, () =>
       resolve(answers.length > 0 ? accepted(answers) : refused(timeoutError)),
     );
@@ -372,6 +375,9 @@ export class ClientConnection {
     const status = header.length === 0 ? 0 : statusOf(header).code;
     if (status === noResponders && payload.length === 0) {
       this.#pending.take(reply)?.finish(refused(noRespondersError));
+      return;
+    }
+    if (pending.accepts?.(payload) === false) {
       return;
     }
     const headers = header.length === 0 ? [] : headerEntries(header);

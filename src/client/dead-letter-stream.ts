@@ -6,7 +6,7 @@ import { Fields } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import { headerValue, withOnlyHeader, withoutHeaders } from "../protocol/headers.ts";
 import { requestApi } from "./api-request.ts";
-import type { ClientConnection } from "./client-connection.ts";
+import { type ClientConnection, timeoutError } from "./client-connection.ts";
 import { isServerSubject, publishToStream } from "./republish.ts";
 import {
   defaultQuery,
@@ -99,13 +99,14 @@ export class DeadLetterStream {
     // The ID makes a retry harmless. It differs from the dead letter's, because one stream may
     // contain both messages.
     const id = `resent.${this.#stream}.${sequence}.${message.time}`;
-    const reason = await publishToStream(this.#client, {
+    const stored = await publishToStream(this.#client, {
       subject: letter.subject,
       headers: withOnlyHeader(own, "Nats-Msg-Id", id),
       payload: Uint8Array.fromBase64(message.data),
     });
-    if (reason !== null) {
-      return `it was not resent to ${letter.subject}: ${reason}`;
+    if (!stored.ok) {
+      const state = stored.refusal === timeoutError ? "may not have been" : "was not";
+      return `it ${state} resent to ${letter.subject}: ${stored.refusal}`;
     }
     const error = await this.#delete(sequence);
     return error === null ? null : `it was resent, but not deleted: ${error}`;

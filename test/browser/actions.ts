@@ -247,7 +247,7 @@ const invalidInputs: readonly (readonly [
   ["Create stream", "streams", "num_replicas", "9", "maximum replicas"],
   ["Create stream", "streams", "max_age", "1ms", "max age needs"],
   ["Create stream", "streams", "max_age", "soon", "Enter a duration"],
-  ["Create stream", "streams", "name", "ORDERS", "already in use"],
+  ["Create stream", "streams", "name", "ORDERS", "already exists"],
   ["Create stream", "streams", "name", "a.b", "cannot contain"],
   ["Create bucket", "streams", "max_msgs_per_subject", "65", "between 1 and 64"],
   ["Edit stream", orders, "storage", "memory", "storage type"],

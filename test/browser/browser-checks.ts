@@ -19,7 +19,7 @@ export function ensure(condition: boolean, what: string): void {
 
 /** Goes by way of another page, so that the page starts without open dialogs or selections. */
 export async function goTo(page: Page, hash: string): Promise<void> {
-  await page.evaluate('location.hash = "#/accounts"');
+  await page.evaluate('document.querySelector("dialog")?.close(); location.hash = "#/accounts"');
   await page.getByRole("heading", { name: "Accounts" }).waitFor();
   await page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
 }
@@ -188,4 +188,9 @@ export class BrowserChecks {
     this.failed += 1;
     process.stdout.write(`browser: FAILED ${what}\n`);
   }
+}
+
+/** Waits until the page reports this outcome of an action. */
+export function outcome(page: Page, text: string | RegExp): Promise<void> {
+  return page.locator(".outcomes").getByText(text).waitFor();
 }

@@ -94,7 +94,7 @@ async function checkConflict({ checks, page }: Workplace, bucket: KV): Promise<v
   await item.getByText('"rate": 3').waitFor();
   await page.getByRole("button", { name: "Reload keys" }).waitFor();
   await item.getByRole("button", { name: "Save" }).click();
-  await item.getByText("Nothing was saved, because the key has changed").waitFor();
+  await item.getByText("Nothing was changed, because another client").waitFor();
   await ensureValue(bucket, "limits", '{"rate":3}');
   await checks.screenshotBothWidths(page, "key-conflict");
   await save(item, `Overwrite revision ${revision}`);
@@ -131,7 +131,7 @@ async function checkRestoring({ checks, page }: Workplace, bucket: KV): Promise<
   await bucket.delete("logo");
   await item.locator(".revision").nth(2).waitFor();
   await confirm(stale, "Restore");
-  await stale.getByText("Nothing was saved").waitFor();
+  await stale.getByText("Nothing was changed").waitFor();
   await checks.screenshotBothWidths(page, "restore-conflict");
   await stale.getByRole("button", { name: "Cancel" }).click();
   await stale.waitFor({ state: "detached" });

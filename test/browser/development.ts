@@ -10,6 +10,9 @@ import { checkBuckets } from "./buckets.ts";
 import { checkDefinitions } from "./definitions.ts";
 import { checkDialogs } from "./dialogs.ts";
 import { checkExports } from "./exports.ts";
+import { checkInterruptions } from "./interruptions.ts";
+import { checkOutcomes } from "./outcomes.ts";
+import { checkSecondClient } from "./second-client.ts";
 import { checkServices } from "./services.ts";
 import { checkStreamPage } from "./stream-page.ts";
 
@@ -87,4 +90,7 @@ export async function checkDevelopment(checks: BrowserChecks): Promise<void> {
   await checkDefinitions(place);
   await checkExports(place);
   await checkBuckets(place);
+  await checkSecondClient(place);
+  await checkOutcomes(place);
+  await checkInterruptions(checks);
 }

@@ -68,7 +68,7 @@ async function checkLinks({ checks, connection, page }: Workplace): Promise<void
 async function checkTexts({ manager, page }: Workplace): Promise<void> {
   await goTo(page, `${jobs}/workers`);
   const dialog = await openDialog(page, "Edit consumer");
-  await dialog.getByText("They stay in the queue").waitFor();
+  await dialog.getByText("Its delivery state is kept").waitFor();
   ensure((await dialog.locator(".destructive").count()) === 0, "the edit is marked destructive");
   await confirm(dialog, "Cancel");
   await goTo(page, jobs);
@@ -98,7 +98,7 @@ async function checkRemovedGuarantees({ manager, page }: Workplace): Promise<voi
   await goTo(page, "#/stream/APP/SAFE");
   const dialog = await openDialog(page, "Edit stream");
   await dialog.getByText("Other settings").click();
-  const json = dialog.locator("textarea");
+  const json = dialog.locator("[name=other]");
   await json.fill(JSON.stringify({ ...JSON.parse(await json.inputValue()), metadata: {} }));
   await confirm(dialog, "Edit stream");
   await dialog.waitFor({ state: "hidden" });

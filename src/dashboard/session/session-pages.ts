@@ -9,7 +9,7 @@ import {
   protocolWord,
 } from "../../client/client-connection.ts";
 import { DeadLetterStream } from "../../client/dead-letter-stream.ts";
-import { republish } from "../../client/republish.ts";
+import { isPublishAck, republish } from "../../client/republish.ts";
 import { StoredMessages, wholeMessage } from "../../client/stored-messages.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
 import { isDirectRequest } from "../../formats/http-origin.ts";
@@ -175,7 +175,11 @@ export class SessionPages implements Disposable {
     const subject = fields.string("subject", "");
     const isForAll = fields.boolean("all", false);
     const wantsReply = fields.boolean("reply", true);
-    const entries = fields.stringEntries("headers");
+    const accepts = fields.boolean("ack", false) ? isPublishAck : () => true;
+    const entries = fields.strings("headers").map((line) => {
+      const [name = "", ...value] = line.split(":");
+      return [name.trim(), value.join(":").trim()] as const;
+    });
     const payload = bytesOf(fields.string("data", ""));
     if (fields.problem !== null || payload === null || !protocolWord.test(subject)) {
       return refusal(
@@ -183,7 +187,7 @@ export class SessionPages implements Disposable {
         fields.problem ?? "a request requires a subject and base64-encoded data",
       );
     }
-    if (!entries.every(([name]) => protocolWord.test(name) && !name.includes(":"))) {
+    if (!entries.every(([name]) => protocolWord.test(name))) {
       return refusal(badRequest, "invalid header name");
     }
     const message = {
@@ -197,7 +201,7 @@ export class SessionPages implements Disposable {
     }
     const timeoutMillis = isForAll ? gatherMillis : requestMillis;
     const startMillis = this.#deps.clock.monotonicMillis();
-    const outcome = await client.request({ ...message, timeoutMillis, isForAll });
+    const outcome = await client.request({ ...message, timeoutMillis, isForAll, accepts });
     return outcome.ok
       ? jsonResponse({
           // The latency of the request, without that of the browser's connection.
@@ -246,10 +250,10 @@ export class SessionPages implements Disposable {
       prefix: usualPrefix,
       from,
     });
-    const error = found.ok
+    const sent = found.ok
       ? await republish(client, found.value, subject, fields.boolean("ack", true))
-      : found.refusal;
-    return error === null ? jsonResponse({}) : refusal(badGateway, error);
+      : found;
+    return sent.ok ? jsonResponse({ ack: sent.value }) : refusal(badGateway, sent.refusal);
   }
 
   async #definitions(fields: Fields, client: ClientConnection): Promise<HttpResponse> {
