@@ -1,8 +1,8 @@
 // Sends a backup to the requesting client in chunks, with a limited window of unacknowledged
 // chunks, and ends with a message that says whether it is complete.
 
-import type { LoadCause } from "../../base/load-cause.ts";
 import { backoffMillis } from "../../base/backoff.ts";
+import type { LoadCause } from "../../base/load-cause.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import { Timer } from "../../base/timer.ts";
