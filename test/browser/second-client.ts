@@ -9,12 +9,12 @@ import { confirm, ensure, goTo, openDialog, outcome, panelOf } from "./browser-c
 import { openKey } from "./buckets.ts";
 import type { Workplace } from "./development.ts";
 
-export async function fill(connection: NatsConnection, subject: string, count: number) {
+export async function fill(connection: NatsConnection, subject: string, count: number): Promise<void> {
   const client = jetstream(connection);
   await Promise.all(Array.from({ length: count }, () => client.publish(subject, "m")));
 }
 
-export function addDeadLetter(connection: NatsConnection, subject: string, original: string) {
+function addDeadLetter(connection: NatsConnection, subject: string, original: string) {
   const block = headers();
   block.set("Nats-Dead-Letter-Reason", "terminated");
   block.set("Nats-Dead-Letter-Subject", original);
