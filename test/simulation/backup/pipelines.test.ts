@@ -1,7 +1,8 @@
 // Backs up an account whose jobs move between streams, and tests the retention pauses that keep
 // every job in at least one of them.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { BackupApi } from "../../../src/backup/backup-api.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { BackupWorld, type ListedPoint, spare } from "./backup-world.ts";
 
@@ -53,17 +54,30 @@ test.each([
       }
       cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis =
         100;
+      // The later stages are read first, so a job that moves meanwhile is in neither snapshot.
+      const { request } = BackupApi.prototype;
+      using _order = spyOn(BackupApi.prototype, "request").mockImplementation(async function (
+        this: BackupApi,
+        subject,
+        body,
+        headers,
+      ) {
+        await cluster.pause(
+          60 * route.toReversed().findIndex((name) => subject.endsWith(`.${name}`)) + 60,
+        );
+        return await request.call(this, subject, body, headers);
+      });
       let isRunning = true;
       const workers = queues.map(async (name, at) => {
         while (isRunning) {
           await work(world, name, route[at + 1]);
-          await cluster.pause(20);
+          await cluster.pause(30);
         }
       });
       const points: ListedPoint[] = [];
       for (let round = 0; round < 4; round++) {
         const stepDown = cluster
-          .pause(550 + 100 * round)
+          .pause(700 + 150 * round)
           .then(() => stepsDown && world.api("STREAM.LEADER.STEPDOWN.M"));
         points.push(await world.create());
         await stepDown;
