@@ -23,13 +23,9 @@ interface ConsumerProps {
   readonly consumer: ConsumerInfo;
 }
 
-/**
- * Returns an entry of the status of key ordering as text, as the metadata has it, or "" if it is
- * missing.
- */
-function orderStatus({ config, key_order: order }: ConsumerInfo, name: string): string {
-  const metadata = config["metadata"] as Readonly<Record<string, string>> | undefined;
-  const value = order?.[name] ?? metadata?.[`midge.order.${name}`] ?? "";
+/** Returns an entry of the status of key ordering as text, or "" if it is missing. */
+function orderStatus({ key_order: order }: ConsumerInfo, name: string): string {
+  const value = order?.[name] ?? "";
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 

@@ -252,7 +252,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
             text={
               error ||
               consumer.offline ||
-              (consumer.dead_letters?.problem ?? metadata["midge.dead_letter.problem"] ?? "")
+              (consumer.dead_letters?.problem ?? "")
             }
           />
           <Summary {...props} />

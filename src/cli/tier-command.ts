@@ -151,7 +151,7 @@ function askerOf({ client, prefix }: Login, { timers }: Host): Ask {
       timeoutMillis,
     };
     const unknown = Promise.withResolvers<never>();
-    // A server rejects a malformed request without asking the bucket. An older release ignores it.
+    // A server rejects a malformed request without asking the bucket.
     const probe = async (): Promise<void> => {
       const malformed = { ...request, payload: utf8Bytes("{"), timeoutMillis: probeMillis };
       if (!(await client.request(malformed)).ok) {
@@ -321,8 +321,6 @@ async function restoreOne(
 ): Promise<void> {
   const name = flags.get("as") ?? stream;
   const subject = `STREAM.TIER.RESTORE.${name}`;
-  // An older server rejects the fields that it does not know, so they are sent only if they are
-  // used.
   let status = await ask(subject, {
     copy,
     from: name === stream ? undefined : stream,

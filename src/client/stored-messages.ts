@@ -152,7 +152,7 @@ export class StoredMessages {
   }
 
   /**
-   * Returns null if the leader did not search, such as one of an earlier release. Reading each
+   * Returns null if the leader did not search, as that of nats-server does not. Reading each
    * message then reveals any error.
    */
   async #searchAtLeader(start: JsonObject): Promise<Messages | null> {

@@ -21,9 +21,7 @@ export function* checkMemory(status: MemoryStatus): Iterable<Finding> {
   }
 }
 
-/**
- * Describes the memory of a server from the text of its metrics. Older releases have none for it.
- */
+/** Describes the memory of a server from the text of its metrics. */
 export function* memoryNote(metrics: string): Iterable<Diagnostic> {
   const uses: { use: string; bytes: number }[] = [];
   let limitBytes = 0;

@@ -114,7 +114,7 @@ function ensure(
         if (created.kind === "error" && created.code === streamNameInUse) {
           streams.api(`STREAM.INFO.${config.name}`, null, onDone);
         } else if (created.kind === "error" && created.code === invalidConfig && config.metadata) {
-          // A cluster with servers of an earlier release has no linearizable reads.
+          // A meta leader of 1.11 rejects linearizable reads while a server has stayed down.
           ensure(request, { ...config, metadata: undefined }, replicas, onDone);
         } else if (created.kind === "error" && !created.isTemporary && replicas.length > 1) {
           ensure(request, config, replicas.slice(1), onDone);
