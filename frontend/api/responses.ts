@@ -52,6 +52,8 @@ export interface Connection extends Traffic {
   readonly lang?: string;
   readonly version?: string;
   readonly type?: string;
+  readonly kind?: string;
+  readonly mqtt_client?: string;
   readonly account?: string;
   readonly authorized_user?: string;
   readonly pending_bytes: number;
@@ -146,6 +148,8 @@ export interface ServerRow {
 export interface ClusterStatus {
   readonly version: string;
   readonly protocol_version: string;
+  /** Unless this is "", only the findings of this account are listed. */
+  readonly account: string;
   readonly servers: readonly ServerRow[];
   readonly findings: readonly Finding[];
 }

@@ -36,16 +36,15 @@ export function usePolled<T>(
     }
     let isActive = true;
     let timer = 0;
+    // After a failure, the previous response stays only if it is for the same path and user.
+    let value: T | null = null;
     const load = async (): Promise<void> => {
       const start = performance.now();
       if (!document.hidden) {
         const next = await responseOf<T>(path);
         if (isActive) {
-          setState((old) => ({
-            value: next.value ?? (old.viewer === session && !next.isMissing ? old.value : null),
-            error: next.error,
-            viewer: session,
-          }));
+          value = next.value ?? (next.isMissing ? null : value);
+          setState({ value, error: next.error, viewer: session });
         }
       }
       const took = performance.now() - start;

@@ -61,11 +61,12 @@ export function Health({ value, error }: Polled<ClusterStatus>): JSX.Element {
     );
   }
   const checked = value.servers.filter(({ stats }) => stats !== undefined).length;
+  const scope = value.account === "" ? "" : " in your account";
   const noProblems =
     checked === value.servers.length ? (
-      <p class="healthy">No problems found.</p>
+      <p class="healthy">No problems found{scope}.</p>
     ) : (
-      <p>Some servers could not be checked. No problems were found on the others.</p>
+      <p>Some servers could not be checked. No problems were found{scope} on the others.</p>
     );
   const groups = Map.groupBy(value.findings, ({ check }) => check);
   return (
@@ -82,6 +83,7 @@ export function Health({ value, error }: Polled<ClusterStatus>): JSX.Element {
           )}
         </div>
       ))}
+      {scope && <p class="quiet">Problems of the servers are shown to the system account.</p>}
     </Panel>
   );
 }

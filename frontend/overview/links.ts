@@ -27,7 +27,8 @@ export interface RatedLink extends Link {
 
 const intervalMillis = 2000;
 
-export function useLinks(): readonly RatedLink[] {
+/** Returns null until all three endpoints have responded. */
+export function useLinks(): readonly RatedLink[] | null {
   const routes = usePolled<Routez>("routez", intervalMillis).value;
   const leafnodes = usePolled<Leafz>(
     pathOf("leafz", { acc: useOnlyAccount() }),
@@ -35,7 +36,8 @@ export function useLinks(): readonly RatedLink[] {
   ).value;
   const gateways = usePolled<Gatewayz>("gatewayz", intervalMillis).value;
   const links = [...routeLinks(routes), ...gatewayLinks(gateways), ...leafnodeLinks(leafnodes)];
-  return useRates(links);
+  const rated = useRates(links);
+  return routes && leafnodes && gateways && rated;
 }
 
 interface Seen {

@@ -162,7 +162,8 @@ export function Topology(props: {
   readonly servers: readonly ServerRow[];
 }): JSX.Element {
   const failed = props.servers.filter(({ state }) => state !== "up").map(failedLink);
-  const working = useLinks()
+  const known = useLinks();
+  const working = (known ?? [])
     .filter(({ key }) => !failed.some((link) => link.key === key))
     .sort((one, other) => other.receivedRate + other.sentRate - one.receivedRate - one.sentRate);
   const links = [...failed, ...working];
@@ -181,7 +182,11 @@ export function Topology(props: {
         ))}
       </div>
       {links.length === 0 ? (
-        <p class="quiet">This server has no routes, gateways or leaf nodes.</p>
+        <p class="quiet">
+          {known === null
+            ? "The links are not known yet."
+            : "This server has no routes, gateways or leaf nodes."}
+        </p>
       ) : (
         <svg
           class="topology"

@@ -6,7 +6,8 @@ import type { Accounts as AccountsPage } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
 import { bytes, count, ErrorText, Name, Panel } from "../ui/format.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
-import { Pager, Table } from "../ui/table.tsx";
+import { SearchField } from "../ui/search-field.tsx";
+import { emptyText, Pager, Table } from "../ui/table.tsx";
 
 type Account = AccountsPage["accounts"][number];
 
@@ -23,22 +24,18 @@ export function Accounts({ route }: { readonly route: Route }): JSX.Element {
       note={value === null ? "" : `${count(value.total)}, with the traffic of this server`}
     >
       <div class="filters">
-        <label>
-          Name contains
-          <input
-            type="search"
-            value={search}
-            onInput={(event) =>
-              setQuery(route, { search: event.currentTarget.value.trim(), offset: 0 })
-            }
-          />
-        </label>
+        <SearchField
+          label="Name contains"
+          value={search}
+          onSearch={(text) => setQuery(route, { search: text, offset: 0 })}
+        />
       </div>
       <ErrorText text={error} />
       <Table<Account>
         label="Accounts"
         rows={value?.accounts ?? []}
         keyOf={({ acc }) => acc}
+        empty={emptyText({ value, error }, "No matching accounts.")}
         columns={[
           {
             title: "Account",

@@ -20,6 +20,7 @@ import {
   serverName,
 } from "../ui/format.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
+import { SearchField } from "../ui/search-field.tsx";
 import { type Column, emptyText, Pager, Table } from "../ui/table.tsx";
 
 const limit = 50;
@@ -27,6 +28,20 @@ const limit = 50;
  * With more clients than this, sorting is expensive for the server, so the page polls less often.
  */
 const manyClients = 5000;
+
+const protocols: Readonly<Record<string, string>> = { mqtt: "MQTT", websocket: "WebSocket" };
+
+function nameOf({ mqtt_client: id, name }: ConnectionRow): string {
+  return id ?? name ?? "";
+}
+
+function protocolOf({ kind, type = "" }: ConnectionRow): string {
+  return kind === "Leafnode" ? "leaf node" : (protocols[type] ?? "NATS");
+}
+
+function addressOf({ ip, port }: ConnectionRow): string {
+  return ip === "" ? "inside" : `${ip}:${port}`;
+}
 
 function columnsOf(
   isClosed: boolean,
@@ -36,9 +51,10 @@ function columnsOf(
     {
       title: "Client",
       sort: "cid",
+      isAscending: true,
       render: (one) => (
         <button type="button" class="link" onClick={() => onOpen(one)}>
-          {one.cid} <Name text={one.name ?? ""} />
+          {one.cid} <Name text={nameOf(one)} />
         </button>
       ),
     },
@@ -49,10 +65,16 @@ function columnsOf(
       title: "Address",
       isOptional: true,
       isNumber: true,
-      render: (one) => (one.ip === "" ? "inside" : `${one.ip}:${one.port}`),
+      render: addressOf,
     },
+    { title: "Protocol", isOptional: true, render: protocolOf },
     isClosed
-      ? { title: "Close reason", sort: "reason", render: (one) => one.reason ?? "" }
+      ? {
+          title: "Close reason",
+          sort: "reason",
+          isAscending: true,
+          render: (one) => one.reason ?? "",
+        }
       : {
           title: "Pending",
           sort: "pending",
@@ -86,7 +108,7 @@ function columnsOf(
       ? { title: "Closed", sort: "stop", isNumber: true, render: (one) => ago(one.stop) }
       : {
           title: "Idle",
-          sort: "last",
+          sort: "idle",
           isNumber: true,
           isOptional: true,
           render: (one) => one.idle,
@@ -110,17 +132,11 @@ function Filters({ route, servers }: ConnectionsProps): JSX.Element {
   const set = (changes: Readonly<Record<string, string>>): void =>
     setQuery(route, { ...changes, offset: 0 });
   const filter = (name: string, label: string): JSX.Element => (
-    <label>
-      {label}
-      <input
-        type="search"
-        value={text(name)}
-        onChange={(event) => set({ [name]: event.currentTarget.value.trim() })}
-      />
-    </label>
+    <SearchField label={label} value={text(name)} onSearch={(typed) => set({ [name]: typed })} />
   );
   return (
     <div class="filters">
+      {filter("search", "Name, address or MQTT ID")}
       <label>
         State
         <select
@@ -163,7 +179,13 @@ export function Connections({ route, servers }: ConnectionsProps): JSX.Element {
   const offset = Number(text("offset", "0")) || 0;
   const account = useOnlyAccount() || text("acc");
   const subject = account === "" ? "" : text("subject");
-  const filters = { server: text("server"), account, user: text("user"), subject };
+  const filters = {
+    server: text("server"),
+    account,
+    user: text("user"),
+    subject,
+    search: text("search"),
+  };
   const path = pathOf("dashboard/connections", { state, sort, offset, limit, ...filters });
   const clients = servers.reduce((sum, { stats }) => sum + (stats?.connections ?? 0), 0);
   const { value, error } = usePolled<ConnectionsPage>(path, clients > manyClients ? 15_000 : 3000);
@@ -194,7 +216,12 @@ export function Connections({ route, servers }: ConnectionsProps): JSX.Element {
         keyOf={({ cid, server }) => `${cid} ${server}`}
         sort={sort}
         onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
-        empty={emptyText({ value, error }, "No matching clients.")}
+        empty={emptyText(
+          { value, error },
+          value?.missing.length
+            ? "No matching clients on the other servers."
+            : "No matching clients.",
+        )}
       />
       <Pager
         offset={offset}
@@ -214,7 +241,7 @@ interface DetailProps {
 }
 
 function Detail({ server, cid, state, onClose }: DetailProps): JSX.Element {
-  const { value } = usePolled<ConnectionsPage>(
+  const { value, error } = usePolled<ConnectionsPage>(
     pathOf("dashboard/connections", { server, cid, state }),
     5000,
   );
@@ -240,14 +267,15 @@ function Detail({ server, cid, state, onClose }: DetailProps): JSX.Element {
         ×
       </button>
       <h3>
-        Client {cid} <Name text={one?.name ?? ""} />
+        Client {cid} <Name text={one ? nameOf(one) : ""} />
       </h3>
+      <ErrorText text={error} />
       {one === undefined ? (
-        <p class="quiet">{value === null ? "Loading…" : absence}</p>
+        <p class="quiet">{value === null ? error === "" && "Loading…" : absence}</p>
       ) : (
         <>
           <p>
-            On <Name text={serverName(server)} /> since{" "}
+            {protocolOf(one)} from {addressOf(one)}, on <Name text={serverName(server)} /> since{" "}
             {new Date(one.start).toLocaleString("en-GB")},{" "}
             {one.tls_version ? `TLS ${one.tls_version}` : "plaintext"}
             {one.stalls ? `, stalled publishers ${plural(one.stalls, "time")}` : ""}

@@ -8,7 +8,7 @@ import { useSession } from "../session/session.ts";
 import { ErrorText, Name, Panel, serverName } from "../ui/format.tsx";
 import { Graph } from "../ui/graph.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
-import { type Column, Table } from "../ui/table.tsx";
+import { type Column, emptyText, Table } from "../ui/table.tsx";
 
 interface Entry {
   readonly name: string;
@@ -103,8 +103,8 @@ const tables: readonly (readonly [
           <Name text={server === undefined ? `${cid}` : `${cid} on ${serverName(server)}`} />
         ),
       },
-      { title: "User", render: ({ user = "" }) => <Name text={user} /> },
-      accountColumn,
+      { title: "User", isOptional: true, render: ({ user = "" }) => <Name text={user} /> },
+      { ...accountColumn, isOptional: true },
       { title: "Address", isOptional: true, render: ({ address = "" }) => <Name text={address} /> },
     ],
   ],
@@ -191,7 +191,7 @@ export function Load({ route }: { readonly route: Route }): JSX.Element {
         ) : null}
         <ErrorText text={error} />
         {value?.missing.map(({ server, reason }) => (
-          <p key={server} class="quiet">
+          <p key={server} class="warning">
             <Name text={serverName(server)} /> sent no report, because {reason}.
           </p>
         ))}
@@ -204,7 +204,7 @@ export function Load({ route }: { readonly route: Route }): JSX.Element {
             rows={shown?.[list] ?? []}
             keyOf={(entry) => JSON.stringify({ ...entry, share: 0 })}
             columns={[...columns, shareColumn]}
-            empty="No load."
+            empty={emptyText({ value, error }, shown ? "No load." : "This server sent no report.")}
           />
         </Panel>
       ))}

@@ -23,6 +23,7 @@ interface MqttSession {
   readonly disconnected_at?: string;
   readonly expires_at?: string;
   readonly subscriptions: readonly { readonly filter: string; readonly qos: number }[];
+  readonly num_subscriptions: number;
   readonly queued_messages: number;
   readonly dropped_messages: number;
 }
@@ -46,7 +47,12 @@ const columns: readonly Column<MqttSession>[] = [
     isOptional: true,
     render: (one) => (
       <Name
-        text={one.subscriptions.map(({ filter, qos }) => `${filter} (QoS ${qos})`).join(", ")}
+        text={
+          one.subscriptions.map(({ filter, qos }) => `${filter} (QoS ${qos})`).join(", ") +
+          (one.num_subscriptions > one.subscriptions.length
+            ? `, … (${count(one.num_subscriptions)} in total)`
+            : "")
+        }
       />
     ),
   },
@@ -65,24 +71,32 @@ const columns: readonly Column<MqttSession>[] = [
   },
 ];
 
+function listSessions(query: object): Promise<{ total: number; sessions: readonly MqttSession[] }> {
+  return request("$MQTT.API.SESSION.LIST", JSON.stringify(query));
+}
+
 function Sessions(): JSX.Element {
   const [query, setQuery] = useState({ prefix: "", offset: 0 });
-  const body = JSON.stringify({ ...query, limit });
   const { value, error, reload } = useFetched(
-    body,
-    () =>
-      request<{ total: number; sessions: readonly MqttSession[] }>("$MQTT.API.SESSION.LIST", body),
+    JSON.stringify(query),
+    () => listSessions({ ...query, limit }),
     intervalMillis,
   );
   const actions: Column<MqttSession> = {
     title: "Actions",
-    render: ({ client_id: id }) => (
+    render: ({ client_id: id, connected, disconnected_at: since }) => (
       <div class="buttons">
         <ActionButton
           title="Delete session"
           isDestructive
-          description={`Permanently deletes the session of ${id}, with its subscriptions and queued messages.`}
-          run={async () => {
+          description={`Permanently deletes the session of ${id}, with its subscriptions and queued messages${connected ? ", and disconnects the client" : ""}.`}
+          run={async (_, { confirm }) => {
+            const [now] = (await listSessions({ prefix: id, limit: 1 })).sessions;
+            if (now?.client_id === id && now.disconnected_at !== since) {
+              confirm(
+                `${id} has connected or disconnected since it was listed. Delete its session anyway?`,
+              );
+            }
             await request("$MQTT.API.SESSION.DELETE", JSON.stringify({ client_id: id }));
             return `Deleted the session of ${id}.`;
           }}
@@ -148,7 +162,9 @@ function Retained(): JSX.Element {
         <p class="quiet">
           {emptyText(
             isUnused ? { value: [], error: "" } : { value, error },
-            "No retained messages.",
+            from === 1 && value?.length !== limit
+              ? "No retained messages."
+              : "No retained messages on this page.",
           )}
         </p>
       ) : null}
@@ -170,7 +186,10 @@ function Retained(): JSX.Element {
           return (
             <li key={message.seq}>
               <Expandable summary={summary}>
-                <Payload bytes={message.bytes} />
+                <Payload bytes={message.bytes} isTruncated={message.isTruncated} />
+                {message.isTruncated && (
+                  <p class="quiet">Only the first {bytes(message.bytes.length)} are shown.</p>
+                )}
                 <ActionButton
                   title="Delete retained message"
                   isDestructive

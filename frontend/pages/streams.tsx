@@ -11,6 +11,7 @@ import { CreateButtons, kindOf, ownName, plainStream } from "../jetstream/stream
 import { useOnlyAccount } from "../session/session.ts";
 import { ago, bytes, count, ErrorText, Name, Panel, subjectList, visible } from "../ui/format.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
+import { SearchField } from "../ui/search-field.tsx";
 import { type Column, emptyText, Pager, Table } from "../ui/table.tsx";
 
 const limit = 50;
@@ -39,6 +40,7 @@ const columns: readonly Column<StreamRow>[] = [
   {
     title: "Stream",
     sort: "name",
+    isAscending: true,
     render: (row) => (
       <>
         <StreamLink row={row} />
@@ -116,16 +118,12 @@ export function ListFilters({
   return (
     <div class="filters">
       {(onlyAccount === "" ? ["search", "account"] : ["search"]).map((name) => (
-        <label key={name}>
-          {name === "search" ? "Name contains" : "Account"}
-          <input
-            type="search"
-            value={route.query.get(name) ?? ""}
-            onInput={(event) =>
-              setQuery(route, { [name]: event.currentTarget.value.trim(), offset: 0 })
-            }
-          />
-        </label>
+        <SearchField
+          key={name}
+          label={name === "search" ? "Name contains" : "Account"}
+          value={route.query.get(name) ?? ""}
+          onSearch={(text) => setQuery(route, { [name]: text, offset: 0 })}
+        />
       ))}
       {children}
     </div>

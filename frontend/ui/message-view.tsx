@@ -4,14 +4,13 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Name } from "./format.tsx";
-import { Payload } from "./payload.tsx";
+import { Payload, type PayloadProps } from "./payload.tsx";
 
-interface MessageViewProps {
+interface MessageViewProps extends PayloadProps {
   readonly headers: readonly (readonly [string, string])[];
-  readonly bytes: Uint8Array;
 }
 
-export function MessageView({ headers, bytes }: MessageViewProps): JSX.Element {
+export function MessageView({ headers, bytes, isTruncated }: MessageViewProps): JSX.Element {
   return (
     <>
       {headers.length === 0 ? null : (
@@ -28,7 +27,7 @@ export function MessageView({ headers, bytes }: MessageViewProps): JSX.Element {
           ))}
         </dl>
       )}
-      <Payload bytes={bytes} />
+      <Payload bytes={bytes} isTruncated={isTruncated} />
     </>
   );
 }

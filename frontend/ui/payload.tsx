@@ -3,14 +3,15 @@
 
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { visible } from "./format.tsx";
+import { count, visible } from "./format.tsx";
 import { messagePackAsJson } from "./message-pack.ts";
 
 export type Format = "json" | "text" | "msgpack" | "bytes";
 
 const formats: readonly Format[] = ["json", "text", "msgpack", "bytes"];
 const bytesPerRow = 16;
-const maxRows = 512;
+/** A hex dump begins with this many bytes, and each request for more doubles them. */
+const firstDumpBytes = 8192;
 /**
  * The size of indented JSON grows with the square of its depth, so deeper JSON is shown as it is.
  */
@@ -18,10 +19,15 @@ const maxIndentedDepth = 32;
 const previewBytes = 200;
 const maxUnpackedPreviewBytes = 4096;
 
-/** Returns null if the bytes are not valid UTF-8. */
-export function textIn(bytes: Uint8Array): string | null {
+/**
+ * Returns null if the bytes are not valid UTF-8. A truncated payload may end within a character,
+ * which is omitted.
+ */
+export function textIn(bytes: Uint8Array, isTruncated = false): string | null {
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, {
+      stream: isTruncated,
+    });
   } catch {
     return null;
   }
@@ -66,7 +72,7 @@ function indented(json: string): string {
 
 function hexDump(bytes: Uint8Array): string {
   const rows: string[] = [];
-  for (let start = 0; start < bytes.length && rows.length < maxRows; start += bytesPerRow) {
+  for (let start = 0; start < bytes.length; start += bytesPerRow) {
     const row = [...bytes.subarray(start, start + bytesPerRow)];
     const codes = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
     const letters = row.map((byte) =>
@@ -93,13 +99,20 @@ export function preview(bytes: Uint8Array): string {
     return visible(unpacked.slice(0, previewBytes));
   }
   const start = bytes.subarray(0, previewBytes);
-  const text = new TextDecoder().decode(start);
+  const text = new TextDecoder().decode(start, { stream: bytes.length > previewBytes });
   const strange = text.match(/(?!\s)[\p{Cc}\ufffd]/gu)?.length ?? 0;
   return strange > text.length / 10 ? "bytes" : visible(text.replace(/\s+/g, " "));
 }
 
-export function Payload({ bytes }: { readonly bytes: Uint8Array }): JSX.Element {
-  const text = textIn(bytes);
+export interface PayloadProps {
+  readonly bytes: Uint8Array;
+  /** The bytes are only the start of the payload. */
+  readonly isTruncated?: boolean | undefined;
+}
+
+export function Payload({ bytes, isTruncated }: PayloadProps): JSX.Element {
+  const [dumped, setDumped] = useState(firstDumpBytes);
+  const text = textIn(bytes, isTruncated);
   const json = jsonIn(text);
   const unpacked = useMemo(() => messagePackAsJson(bytes), [bytes]);
   const binary = looksPacked(unpacked) ? "msgpack" : "bytes";
@@ -127,7 +140,14 @@ export function Payload({ bytes }: { readonly bytes: Uint8Array }): JSX.Element 
           </button>
         ))}
       </fieldset>
-      <pre dir="auto">{format === "bytes" ? hexDump(bytes) : visible(shown[format])}</pre>
+      <pre dir="auto">
+        {format === "bytes" ? hexDump(bytes.subarray(0, dumped)) : visible(shown[format])}
+      </pre>
+      {format === "bytes" && bytes.length > dumped ? (
+        <button type="button" onClick={() => setDumped(2 * dumped)}>
+          The dump ends after {count(dumped)} bytes: show more
+        </button>
+      ) : null}
     </div>
   );
 }

@@ -7,6 +7,8 @@ export interface Column<Row> {
   readonly title: string;
   /** The server's sort key for this column. "" means that it is not sortable. */
   readonly sort?: string;
+  /** The server sorts this column in ascending order, and others in descending order. */
+  readonly isAscending?: boolean;
   /** Numeric columns are right-aligned. */
   readonly isNumber?: boolean;
   /** The column is hidden on narrow screens. */
@@ -51,19 +53,22 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element {
             {columns.map((column) => {
               const word = column.sort ?? "";
               const isSorted = word !== "" && word === sort;
+              const [order, arrow] = column.isAscending
+                ? (["ascending", " ▴"] as const)
+                : (["descending", " ▾"] as const);
               return (
                 <th
                   key={column.title}
                   class={classOf(column)}
                   scope="col"
-                  {...(isSorted ? { "aria-sort": "descending" as const } : {})}
+                  {...(isSorted ? { "aria-sort": order } : {})}
                 >
                   {word === "" || onSort === undefined ? (
                     column.title
                   ) : (
                     <button type="button" class="sort" onClick={() => onSort(word)}>
                       {column.title}
-                      {isSorted ? " ▾" : ""}
+                      {isSorted ? arrow : ""}
                     </button>
                   )}
                 </th>

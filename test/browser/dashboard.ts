@@ -5,6 +5,7 @@
 import { BrowserChecks } from "./browser-checks.ts";
 import { checkCluster } from "./cluster.ts";
 import { checkDevelopment } from "./development.ts";
+import { checkFilters } from "./filters.ts";
 import { checkHttpGateway } from "./http-gateway.ts";
 import { checkIncident } from "./incident.ts";
 import { launchBrowser } from "./launch-browser.ts";
@@ -28,6 +29,7 @@ async function countFailures(): Promise<number> {
   await checkOidc(checks);
   await checkTenants(checks);
   await checkLoad(checks);
+  await checkFilters(checks);
   await checkSearching(checks);
   await checkDevelopment(checks);
   await checkIncident(checks);

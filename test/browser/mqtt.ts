@@ -4,14 +4,17 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { waitUntil } from "../support/wait-until.ts";
 import { checkAction, expand, isMissing, type Pages } from "./actions.ts";
-import { type BrowserChecks, goTo } from "./browser-checks.ts";
+import { type BrowserChecks, confirm, goTo, openDialog } from "./browser-checks.ts";
 import { type TestCluster, waitMillis } from "./test-cluster.ts";
 
 /** The sizes of CONNACK, SUBACK and PUBACK. */
 const replyBytes = 4 + 5 + 4;
 
 /** Encodes a short MQTT 3.1.1 packet. Strings get their length prefix. */
-function packet(type: number, ...parts: readonly (string | readonly number[])[]): Uint8Array {
+export function packet(
+  type: number,
+  ...parts: readonly (string | readonly number[])[]
+): Uint8Array {
   const body = parts.flatMap((part) =>
     typeof part === "string" ? [0, part.length, ...Buffer.from(part)] : part,
   );
@@ -46,6 +49,16 @@ export async function checkMqtt(
         .waitFor();
       await page.locator("summary", { hasText: /rooms\/kitchen ?QoS 1.*21\.5/ }).waitFor();
       await checks.screenshot(page, "mqtt");
+    },
+  );
+  await checks.check(
+    "a session that was used while the dialog was open is not deleted unasked",
+    async () => {
+      const dialog = await openDialog(page, "Delete session");
+      await runDevice(cluster);
+      await confirm(dialog, "Delete session");
+      await dialog.getByText("sensor-7 has connected or disconnected since").waitFor();
+      await page.keyboard.press("Escape");
     },
   );
   await checkAction(checks, cluster, pages, {
