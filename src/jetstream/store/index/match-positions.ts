@@ -1,13 +1,15 @@
 // Caches the next matching sequences of a few filters, for readers that want a few messages from a
-// large stream. They are found once, by following a subject's back links or by the scan of a count.
+// large stream. They are found once: from back links, the subject tree or the scan of a count.
 
 import { countBelow } from "../../../base/lists.ts";
 /** A back link whose result is cached is worth a scan of this many messages. */
 export const hopCost = 5;
-/** The number of sequences cached per filter. The lowest ones are kept. */
+/** The number of sequences cached from back links or a count. The lowest ones are kept. */
 export const maxPositions = 1024;
 /** The number of filters whose sequences are cached. */
 const maxCachedFilters = 256;
+/** The number of sequences that are cached for all filters together. */
+export const maxCachedPositions = 524_288;
 
 /** The cached sequences of one filter. */
 interface Known {
@@ -29,16 +31,23 @@ const nothing: Float64Array = new Float64Array(0);
 export class MatchPositions {
   /** Null until first used, because most streams never need it. */
   #known: Map<string, Known> | null = null;
+  #total = 0;
 
   clear(): void {
     this.#known = null;
+    this.#total = 0;
   }
 
   /** Does nothing if other sequences have replaced these. */
   forget(key: string, sequences: Float64Array): void {
     if (this.#known?.get(key)?.sequences === sequences) {
-      this.#known.delete(key);
+      this.#delete(key);
     }
+  }
+
+  #delete(key: string): void {
+    this.#total -= this.#known?.get(key)?.sequences.length ?? 0;
+    this.#known?.delete(key);
   }
 
   /**
@@ -79,10 +88,13 @@ export class MatchPositions {
   /** Caches a filter's sequences and returns the first one. */
   learn(key: string, from: number, sequences: Float64Array): number {
     this.#known ??= new Map();
-    this.#known.delete(key);
-    const [oldest] = this.#known.keys();
-    if (oldest !== undefined && this.#known.size >= maxCachedFilters) {
-      this.#known.delete(oldest);
+    this.#delete(key);
+    this.#total += sequences.length;
+    for (const oldest of this.#known.keys()) {
+      if (this.#known.size < maxCachedFilters && this.#total <= maxCachedPositions) {
+        break;
+      }
+      this.#delete(oldest);
     }
     this.#known.set(key, { from, sequences, cursor: 0 });
     return sequences[0] ?? 0;

@@ -65,6 +65,8 @@ export class MessageSearch implements IndexedStore, StoreSearch {
    * before another walk begins.
    */
   readonly #walkDelays: WeakMap<SubjectFilter, number> = new WeakMap();
+  /** The filters that have found a distant match, and whether their matches were listed since. */
+  readonly #sparseReaders: WeakMap<SubjectFilter, "distant" | "listed"> = new WeakMap();
   readonly #view: MessageView = new MessageView();
   #counter: MatchCounter | null = null;
   #runningCounts: RunningCounts | null = null;
@@ -118,7 +120,33 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     const view = this.stepView;
     return upTo === none
       ? this.#seekToEnd(filter, from, view)
-      : this.#seekBetween(filter, from, upTo, view);
+      : this.#seekOrList(filter, from, upTo, view);
+  }
+
+  /**
+   * A reader that continues after a distant match probably wants them all, so they are listed once.
+   * The list covers the whole stream, which is wasted on a reader that has passed most of it.
+   */
+  *#seekOrList(
+    filter: SubjectFilter,
+    from: number,
+    upTo: number,
+    view: MessageView,
+  ): Gradual<number> {
+    const { index } = this.#source;
+    if (
+      this.#sparseReaders.get(filter) === "distant" &&
+      this.#positions.next(filter.key, from) === 0 &&
+      index.countBetween(from, upTo) * 2 > index.state.messages
+    ) {
+      this.#sparseReaders.set(filter, "listed");
+      yield* this.cacheMatches(filter, upTo);
+    }
+    const found = yield* this.#seekBetween(filter, from, upTo, view);
+    if (found !== none && found - from >= firstStepCost && !this.#sparseReaders.has(filter)) {
+      this.#sparseReaders.set(filter, "distant");
+    }
+    return found;
   }
 
   /**
@@ -131,7 +159,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     using _watch = this.watch(filter, (_subject, first, last, delta) =>
       delta > 0 ? added.addRange(first, last) : added.removeRange(first, last),
     );
-    const found = yield* this.#seekBetween(filter, from, end, view);
+    const found = yield* this.#seekOrList(filter, from, end, view);
     const later = added.nextPresent(Math.max(from, index.state.firstSequence));
     // The watch does not report a message that is lost.
     return found !== none || later < 0

@@ -12,7 +12,7 @@ import type { MessageSource } from "./message-source.ts";
 import { linkCost, maxStepCost, maxStepNodes, nodeCost } from "./search-costs.ts";
 import { followChain } from "./subject-chains.ts";
 
-/** The most matches that are listed for a purge. With more, the purge scans the stream. */
+/** The most matches that are listed. With more, a purge or reader scans the stream. */
 const maxSparseMatches = 262_144;
 /**
  * Each back link may wait for the disk. Beyond this many, a link must spare the scan of

@@ -2,6 +2,10 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { atOnce, type Gradual } from "../../../../../src/base/gradual.ts";
+import {
+  MatchPositions,
+  maxCachedPositions,
+} from "../../../../../src/jetstream/store/index/match-positions.ts";
 import { RunningCounts } from "../../../../../src/jetstream/store/index/running-counts.ts";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory/memory-store.ts";
 import { type MessageStore, runOfOne } from "../../../../../src/jetstream/store/message-store.ts";
@@ -60,6 +64,11 @@ class Stage {
     const source = filter.patterns.join("|").replaceAll(".", "\\.");
     const wanted = new RegExp(`^(${source.replaceAll("*", "[^.]+").replaceAll(">", ".+")})$`);
     return [...this.#subjects.keys()].filter((at) => wanted.test(this.#subjects[at] ?? ""));
+  }
+
+  firstMatch(wanted: RegExp, from: number): number {
+    const at = this.#subjects.findIndex((subject, index) => index >= from && wanted.test(subject));
+    return at < 0 ? Infinity : at;
   }
 
   /** Prefers the rare subjects, whose counts follow back links. */
@@ -263,4 +272,45 @@ test("tens of thousands of matches with subjects of their own are cached in step
   expect(expected.map((at) => search.nextNearby(filter, at - 39))).toEqual(expected);
   expect(expected.map((at) => atOnce(search.seekPrevious(filter, at + 39)))).toEqual(expected);
   expect(search.cost).toBe(2 * expected.length);
+});
+
+test.each(["file", "memory"])(
+  "a reader of a sparse filter finds every match of a changing %s store without a scan",
+  (storage) => {
+    const stage = new Stage(storage, 5);
+    const { search } = stage.store;
+    const filter = new SubjectFilter(["slow.*.x"]);
+    let [from, cost, reads] = [1, 0, 0];
+    while (from !== Infinity) {
+      const before = search.cost;
+      const found = finish(search.seekNext(filter, from), 30, () => stage.change());
+      cost += search.cost - before;
+      expect(found).toBe(stage.firstMatch(/^slow\./, from));
+      if (++reads % 8 === 0) {
+        stage.change();
+      }
+      from = found + 1;
+    }
+    expect(reads).toBeGreaterThan(size / 200);
+    expect(cost).toBeLessThan(size / 4);
+  },
+);
+
+test("a reader near the end of a stream does not list the matches before it", () => {
+  const { search } = new Stage("memory", 5).store;
+  const cacheMatches = spyOn(search, "cacheMatches");
+  const filter = new SubjectFilter(["slow.*.x"]);
+  for (let from = size * 0.75; from !== Infinity; ) {
+    from = atOnce(search.seekNext(filter, from)) + 1;
+  }
+  expect(cacheMatches).not.toHaveBeenCalled();
+});
+
+test("long lists of matches evict the oldest ones", () => {
+  const positions = new MatchPositions();
+  const list = Float64Array.from({ length: maxCachedPositions / 2 }, (_, at) => at + 1);
+  for (const key of ["a", "b", "b", "c"]) {
+    positions.learn(key, 1, list);
+  }
+  expect(["a", "b", "c"].map((key) => positions.next(key, 7))).toEqual([0, 7, 7]);
 });
