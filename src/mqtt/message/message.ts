@@ -98,12 +98,18 @@ export function headerBlockOf(message: Message, nowMillis: number, log = ""): st
 
 /** Splits header lines into names and values. A line without a name is left out. */
 export function entriesOf(lines: string): (readonly [name: string, value: string])[] {
-  return lines.split("\r\n").flatMap((line) => {
+  const entries: (readonly [string, string])[] = [];
+  for (const line of lines.split("\r\n")) {
     const colon = line.indexOf(":");
-    return colon > 0
-      ? [[line.slice(0, colon), line.slice(colon + 1).replace(/^[ \t]+/, "")] as const]
-      : [];
-  });
+    if (colon > 0) {
+      let start = colon + 1;
+      while (line[start] === " " || line[start] === "\t") {
+        start++;
+      }
+      entries.push([line.slice(0, colon), line.slice(start)]);
+    }
+  }
+  return entries;
 }
 
 /** Reads a NATS message. `block` is its header block, and may be empty or malformed. */

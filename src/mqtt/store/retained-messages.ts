@@ -269,24 +269,22 @@ export class RetainedMessages {
         messages.push(message);
       }
     };
+    const onEnd = (end: ReadEnd): void => {
+      if (end === "failed") {
+        this.#deps.onTrouble();
+      }
+      onPage({
+        messages,
+        next,
+        end,
+        isDense: end === "more" && messages.length * denseRatio >= next - from,
+      });
+    };
+    const subjects = retainedPrefix + (isDense ? ">" : pattern);
     const begin = (): void =>
-      streams.read(
-        retainedStream,
-        retainedPrefix + (isDense ? ">" : pattern),
-        from,
-        onMessage,
-        (end) => {
-          if (end === "failed") {
-            this.#deps.onTrouble();
-          }
-          onPage({
-            messages,
-            next,
-            end,
-            isDense: end === "more" && messages.length * denseRatio >= next - from,
-          });
-        },
-      );
+      from === firstPage.next
+        ? streams.readLasts(retainedStream, subjects, onMessage, onEnd)
+        : streams.read(retainedStream, subjects, from, onMessage, onEnd);
     if (this.#last === null) {
       begin();
     } else {

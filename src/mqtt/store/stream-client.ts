@@ -18,6 +18,8 @@ export const retryMillis = 100;
 /** The limits of one batch of a direct get. */
 const readBatchSize = 1024;
 const readBatchBytes = 512 * 1024;
+/** The status of a `multi_last` get that matches more subjects than one response may have. */
+const tooManyResults = "413";
 /** A slow reply postpones timeouts by up to this time, plus that of its bytes on a thin line. */
 const replyGapMillis = 2000;
 const thinLineBytesPerMilli = 8;
@@ -158,12 +160,46 @@ export class StreamClient implements Disposable {
     onEnd: (end: ReadEnd) => void,
     timeoutMillis?: number,
   ): void {
-    const request = {
-      seq: from,
-      next_by_subj: pattern,
-      batch: readBatchSize,
-      max_bytes: readBatchBytes,
+    const selector = { seq: from, next_by_subj: pattern };
+    this.#readBatch(stream, selector, onMessage, (end) => onEnd(end), timeoutMillis);
+  }
+
+  /**
+   * Like `read` from the first sequence, for a stream with one message per subject. Its subject
+   * tree lists up to a batch of matches without a scan. After "more", continue with `read`.
+   */
+  readLasts(
+    stream: string,
+    pattern: string,
+    onMessage: (message: StreamMessage) => void,
+    onEnd: (end: ReadEnd) => void,
+  ): void {
+    let [listed, received] = [0, 0];
+    const count = (message: StreamMessage): void => {
+      listed ||= Number(message.headers.get("Nats-Num-Pending")) + 1;
+      received += 1;
+      onMessage(message);
     };
+    this.#readBatch(stream, { multi_last: [pattern] }, count, (end, status) => {
+      if (status === tooManyResults) {
+        this.read(stream, pattern, 1, onMessage, onEnd);
+      } else if (status === "204" && (received === 0 || received < listed)) {
+        // A listed message is skipped if it has been replaced meanwhile. Its successor comes later.
+        onEnd("more");
+      } else {
+        onEnd(end);
+      }
+    });
+  }
+
+  #readBatch(
+    stream: string,
+    selector: object,
+    onMessage: (message: StreamMessage) => void,
+    onEnd: (end: ReadEnd, status: string) => void,
+    timeoutMillis?: number,
+  ): void {
+    const request = { ...selector, batch: readBatchSize, max_bytes: readBatchBytes };
     let previous = 0;
     const receive: OnReply = (reply, finish) => {
       const { status, headers } = headOf(reply);
@@ -180,9 +216,9 @@ export class StreamClient implements Disposable {
         status === "404" ||
         (status === "204" && isInOrder && headers.get("Nats-Num-Pending") === "0");
       if (isComplete) {
-        onEnd("complete");
+        onEnd("complete", status);
       } else {
-        onEnd(status === "204" ? "more" : "failed");
+        onEnd(status === "204" ? "more" : "failed", status);
       }
     };
     this.#request(

@@ -282,6 +282,21 @@ test("only the session log may exceed the storage limit", async () => {
   expect(await world.request(nats, "s")).toMatchObject({ seq: 1 });
 });
 
+test("a wildcard gets each current retained message once, whether it matches none, few or many", async () => {
+  const world = await MqttWorld.start("one server");
+  const retained = (topic: string, payload: string) => publish(topic, payload, { retain: true });
+  const many = Array.from({ length: 1100 }, (_, at) => retained(`s/${at}/many`, "m"));
+  // These exceed the bytes of one batch.
+  const few = [1, 2, 3, 4].map((at) => retained(`s/${at}/few`, `${at}`.repeat(200_000)));
+  const outdated = [retained("s/1/few", "replaced"), retained("s/9/few", "deleted")];
+  const from = await world.connect("from");
+  await world.say(from, ...outdated, ...many, ...few, retained("s/9/few", ""));
+  for (const [kind, expected] of Object.entries({ none: [], few, many })) {
+    const packets = await world.say(await world.connect(kind), subscribe(`s/+/${kind}`));
+    expect(packets.slice(1)).toEqual(expected);
+  }
+});
+
 test("entries and retained messages above max_payload pass a leaf node link", async () => {
   const world = await MqttWorld.start("leaf nodes without JetStream", "", "max_payload: 4096");
   await world.say(await world.connect("away", kept), subscribe("a", 1), disconnect);

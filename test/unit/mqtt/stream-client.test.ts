@@ -1,4 +1,5 @@
 import { expect, mock, test } from "bun:test";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import type { InternalClient } from "../../../src/broker/internal-client.ts";
 import { StreamClient } from "../../../src/mqtt/store/stream-client.ts";
 import { Simulation } from "../../simulation/host/simulation.ts";
@@ -63,4 +64,44 @@ test("a small reply that an outage has delayed hardly postpones the timeout of a
   expect(onEnd).not.toHaveBeenCalled();
   time.advance(200);
   expect(onEnd.mock.calls).toEqual([[{ kind: "none" }]]);
+});
+
+const stored = (sequence: number, previous: number, pending: number): string =>
+  `\r\nNats-Sequence: ${sequence}\r\nNats-Last-Sequence: ${previous}\r\nNats-Num-Pending: ${pending}`;
+const ended = (previous: number): string =>
+  ` 204 EOB\r\nNats-Last-Sequence: ${previous}\r\nNats-Num-Pending: 0`;
+
+test.each([
+  ["all listed messages", [stored(3, 0, 1), stored(8, 3, 0), ended(8)], "complete", 1],
+  ["no match", [" 404 No Results"], "complete", 1],
+  ["a replaced message", [stored(3, 0, 2), stored(8, 3, 0), ended(8)], "more", 1],
+  ["a replaced last message", [stored(3, 0, 1), ended(3)], "more", 1],
+  ["only replaced messages", [ended(0)], "more", 1],
+  ["a lost reply", [stored(3, 0, 2), stored(8, 5, 0)], "failed", 1],
+  ["too many matches", [" 413 Too Many Results", stored(3, 0, 0), ended(3)], "complete", 2],
+])("a read of the last messages knows whether it is complete after %s", (_, heads, end, sent) => {
+  const { time } = new Simulation(1);
+  const subscribe = mock(
+    (_subject: string, _receiver: { deliver(reply: object): void }) => new DisposableStack(),
+  );
+  const publish = mock((_subject: string, _body: string, _options: { reply: string }) => 1);
+  using streams = new StreamClient({
+    client: { subscribe, publish } as unknown as InternalClient,
+    clock: time,
+    timers: time,
+    apiPrefix: "$JS.API",
+    id: "a",
+    timeoutMillis: 1000,
+  });
+  const onEnd = mock();
+  streams.readLasts("S", "a.*", () => undefined, onEnd);
+  for (const head of heads) {
+    subscribe.mock.lastCall?.[1].deliver({
+      subject: publish.mock.lastCall?.[2].reply,
+      headers: utf8Bytes(`NATS/1.0${head}\r\n\r\n`),
+      body: new Uint8Array(0),
+    });
+  }
+  expect(onEnd.mock.calls).toEqual([[end]]);
+  expect(publish).toHaveBeenCalledTimes(sent);
 });
