@@ -1,9 +1,13 @@
 // Assembles a message's frame in a buffer that is reused, for the fabric to copy at once.
 
 import { utf8Length, writeText } from "../../base/text.ts";
+import { maxChunkBytes } from "../../wasm/ingress.ts";
 
-/** A larger frame gets a buffer of its own. */
-const sharedBytes = 64 * 1024;
+/**
+ * A larger frame gets a buffer of its own, because the fabric ingests it in parts and may keep a
+ * view of the rest.
+ */
+const sharedBytes: number = maxChunkBytes;
 /**
  * The views of frames up to this length are kept, because creating one costs more than filling it.
  */

@@ -61,8 +61,12 @@ export class PacketReader {
     const kept = this.#inputEnd - this.#packetEnd;
     if (this.#inputEnd + chunk.length > this.#bytes.length) {
       // The buffer grows with the bytes that have arrived, whatever length the packet declares.
-      const grown = new Uint8Array(2 * kept + chunk.length);
+      const growth = Math.min(kept + chunk.length, this.#missing || Number.POSITIVE_INFINITY);
+      const grown = new Uint8Array(kept + Math.max(chunk.length, growth));
       grown.set(this.#bytes.subarray(this.#packetEnd, this.#inputEnd));
+      if (this.#mayFree) {
+        freeChunk(this.#bytes);
+      }
       this.#bytes = grown;
       this.#mayFree = true;
       this.#packetEnd = 0;

@@ -18,7 +18,8 @@ import type { RetainedMessages } from "../store/retained-messages.ts";
 const defaultApiTimeoutMillis = 5000;
 
 /** The parts of the server that the MQTT module is given. */
-export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random" | "isAudited"> {
+export interface MqttServerDeps
+  extends Pick<Host, "clock" | "timers" | "random" | "memory" | "isAudited"> {
   readonly broker: Broker;
   readonly log: Log;
   readonly serverName: string;

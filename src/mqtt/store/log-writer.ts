@@ -3,8 +3,11 @@
 // applied here; operations complete in the order of submission.
 
 import { assert } from "../../base/assert.ts";
+import { freeBuffer } from "../../base/bytes.ts";
 import { utf8Length } from "../../base/text.ts";
+import { YoungCollections } from "../../base/young-collections.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Memory } from "../../ports/memory.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { QueueLimits } from "../message/delivery-queue.ts";
 import { messageBytes } from "../message/message.ts";
@@ -32,6 +35,8 @@ export const maxLogBacklogBytes: number = 64 * 1024 * 1024;
  */
 export const maxEntryOverdraftBytes: number = 16 * 1024 * 1024;
 const operationOverheadBytes = 96;
+/** Smaller messages create enough objects for the runtime to collect their buffers by itself. */
+const largeOperationBytes = 16 * 1024;
 
 type Rejection = Extract<Reply, { kind: "error" }>;
 
@@ -58,6 +63,7 @@ export interface LogWriterDeps {
   readonly streams: StreamClient;
   readonly reader: LogReader;
   readonly clock: Clock;
+  readonly memory: Memory;
   readonly server: string;
   readonly serverName: string;
   /** Whether other servers may write to the same log. */
@@ -104,6 +110,7 @@ function sizeOf({ operation }: Submission): number {
 
 export class LogWriter {
   readonly #deps: LogWriterDeps;
+  readonly #collections: YoungCollections;
   readonly #waiting: Submission[] = [];
   /** The submissions of the current step whose message did not fit into a queue. */
   readonly #dropped: Set<Submission | undefined> = new Set();
@@ -123,6 +130,7 @@ export class LogWriter {
 
   constructor(deps: LogWriterDeps) {
     this.#deps = deps;
+    this.#collections = new YoungCollections(deps.memory);
   }
 
   get isFull(): boolean {
@@ -344,6 +352,10 @@ export class LogWriter {
         "an entry is stored and applied before it is acknowledged",
       );
       this.#awaited = null;
+      if (bytes.length > largeOperationBytes * Math.max(1, entry.operations.length)) {
+        this.#collections.add(bytes.length);
+        freeBuffer(bytes.buffer);
+      }
       this.#deps.onApplied(true);
       onDone(null);
     };

@@ -39,7 +39,7 @@ interface AssignedWill {
 }
 
 export interface SessionStoreDeps
-  extends Pick<Host, "clock" | "timers">,
+  extends Pick<Host, "clock" | "timers" | "memory">,
     Pick<LogReaderDeps, "streams" | "logId" | "onTrouble" | "warn">,
     Pick<
       LogWriterDeps,

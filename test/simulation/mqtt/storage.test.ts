@@ -297,6 +297,25 @@ test("a wildcard gets each current retained message once, whether it matches non
   }
 });
 
+test("large messages that share buffers stay intact, live and after a restart", async () => {
+  const world = await MqttWorld.start("one server");
+  await world.say(await world.connect("away", kept), subscribe("a", 1), disconnect);
+  const live = await world.connect("live", kept);
+  await world.say(live, subscribe("a", 1));
+  // The fabric ingests a frame of more than 512 KiB in parts.
+  const sizes = [70_000, 700_000, 262_144, 524_200, 524_288, 20_000];
+  const sent = sizes.map((size, at) => message(at + 1, `${at}`.repeat(size)));
+  const digests = (packets: readonly string[]) => packets.map((one) => Bun.hash(one));
+  expect(await world.say(await world.connect("from"), ...sent)).toEqual(
+    sizes.map((_, at) => ack(0x40, at + 1)),
+  );
+  expect(digests(live.take())).toEqual(digests(sent));
+  world.servers.losePower(0);
+  world.servers.start(0);
+  await world.run(1000);
+  expect(digests((await world.connect("away", kept)).take())).toEqual(digests(sent));
+});
+
 test("entries and retained messages above max_payload pass a leaf node link", async () => {
   const world = await MqttWorld.start("leaf nodes without JetStream", "", "max_payload: 4096");
   await world.say(await world.connect("away", kept), subscribe("a", 1), disconnect);
