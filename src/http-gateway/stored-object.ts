@@ -5,6 +5,7 @@ import { required } from "../base/assert.ts";
 import { freeBuffer, utf8Text } from "../base/bytes.ts";
 import { newNuid } from "../base/ids.ts";
 import { utf8Bytes } from "../base/text.ts";
+import { YoungCollections } from "../base/young-collections.ts";
 import { goTime } from "../formats/go-time.ts";
 import { wholeSecondsOf } from "../formats/http-date.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
@@ -28,12 +29,12 @@ import { type ByteRange, checkWrite, type Version } from "./preconditions.ts";
 import { StreamReader } from "./stream-reader.ts";
 
 const maxChunkBytes: number = 128 * 1024;
+/** A larger chunk is read through a consumer, which does not encode it in base64. */
+const maxSmallObjectBytes: number = 64 * 1024;
 const maxTagIdLength = 64;
 const maxChunksInFlight = 8;
 /** Attempts to replace an object's info while other writers replace it too. */
 const maxCommitAttempts = 16;
-/** Left to itself, the runtime lets hundreds of megabytes of used chunks accumulate. */
-const collectionIntervalBytes: number = 4 * 1024 * 1024;
 const readOnly = new HttpFailure(400, "the bucket is a mirror: write to its origin");
 
 export interface ObjectInfo {
@@ -102,10 +103,11 @@ export class StoredObject {
   /** The bucket's name in subjects, which differs in a mirror. */
   #stored: string;
   #nameBytes: Uint8Array;
-  #uncollectedBytes = 0;
+  readonly #collections: YoungCollections;
 
   constructor(call: Call, bucket: string = call.text("bucket"), name: string = call.text("name")) {
     this.#call = call;
+    this.#collections = new YoungCollections(call.host.memory);
     this.#bucket = bucket;
     this.#name = name;
     this.#stream = `OBJ_${bucket}`;
@@ -151,7 +153,7 @@ export class StoredObject {
       if (index + pending !== info.chunks) {
         break;
       }
-      this.#collectAfter(payload.length);
+      this.#collections.add(payload.length);
       if (part.length > 0) {
         yield moved(part);
       }
@@ -160,6 +162,28 @@ export class StoredObject {
       }
     }
     throw damaged;
+  }
+
+  /**
+   * Gets a small object's only chunk without creating a consumer. Returns null if the object is not
+   * small, or if that chunk is not its content; `read` then decides whether it is damaged.
+   */
+  async readSmall({ nuid, size, chunks, digest }: ObjectInfo): Promise<Uint8Array | null> {
+    const call = this.#call;
+    // The encoded response should not exceed the maximum payload of a link.
+    const maxBytes = Math.min(maxSmallObjectBytes, call.connection.maxPayload / 2);
+    if (chunks !== 1 || nuid === "" || size === 0 || size > maxBytes) {
+      return null;
+    }
+    call.reserve(size);
+    const selector = { last_by_subj: this.#chunkSubject(nuid) };
+    const chunk = await getFromLeader(call, this.#stream, selector);
+    if (chunk?.payload.length !== size) {
+      return null;
+    }
+    const hasher = call.host.newSha256();
+    hasher.update(chunk.payload);
+    return hasDigest(hasher, digest) ? chunk.payload : null;
   }
 
   /** Yields the last chunk only if the digest matches. */
@@ -178,11 +202,11 @@ export class StoredObject {
       ? []
       : StreamReader.readAll(this.#call, selection)) {
       hasher.update(payload);
-      this.#collectAfter(payload.length);
+      this.#collections.add(payload.length);
       remaining -= payload.length;
       if (remaining > 0) {
         yield moved(payload);
-      } else if (remaining === 0 && normalDigest(digestOf(hasher)) === normalDigest(digest)) {
+      } else if (remaining === 0 && hasDigest(hasher, digest)) {
         yield payload;
         return;
       } else {
@@ -289,14 +313,6 @@ export class StoredObject {
     return `$O.${this.#stored}.M.${nameBytes.toBase64({ alphabet: "base64url" })}`;
   }
 
-  #collectAfter(bytes: number): void {
-    this.#uncollectedBytes += bytes;
-    if (this.#uncollectedBytes >= collectionIntervalBytes) {
-      this.#uncollectedBytes = 0;
-      this.#call.host.memory.collectYoung();
-    }
-  }
-
   #chunkSubject(nuid: string): string {
     return `$O.${this.#stored}.C.${nuid}`;
   }
@@ -325,7 +341,7 @@ export class StoredObject {
     try {
       for await (const payload of chunksOf(call, chunkBytes)) {
         hasher.update(payload);
-        this.#collectAfter(payload.length);
+        this.#collections.add(payload.length);
         size += payload.length;
         chunks += 1;
         const stored = store(call, this.#stream, { subject, payload }).catch(asFailure);
@@ -403,6 +419,10 @@ function freeIfWhole({ buffer, length }: Uint8Array): void {
 
 function digestOf(hasher: Hasher): string {
   return `SHA-256=${hasher.digest().toBase64({ alphabet: "base64url" })}`;
+}
+
+function hasDigest(hasher: Hasher, digest: string): boolean {
+  return normalDigest(digestOf(hasher)) === normalDigest(digest);
 }
 
 /** Clients differ in the alphabet and padding of base64. */

@@ -143,6 +143,30 @@ test("a range is exact however the chunks are cut and interleaved, and fails if 
   );
 }, 60_000);
 
+test("a small object is downloaded without a consumer, and only if its digest matches", async () => {
+  await using gateway = await TestGateway.start();
+  const client = await gateway.client();
+  const store = await new Objm(client).create("o");
+  const { streams } = await jetstreamManager(client);
+  const created = client.subscribe("$JS.EVENT.ADVISORY.CONSUMER.CREATED.>");
+  await store.putBlob({ name: "é" }, patterned(5));
+  const { nuid } = await store.putBlob({ name: "é" }, patterned(10_000));
+  const download = () => gateway.call("GET /obj/o/é");
+  expect((await download()).bytes).toEqual(patterned(10_000));
+  await streams.info("OBJ_o");
+  expect(created.getReceived()).toBe(0);
+
+  // A stray message after the chunk is not part of the object.
+  const subject = `$O.o.C.${nuid}`;
+  await jetstream(client).publish(subject, new Uint8Array(10_000));
+  expect((await download()).bytes).toEqual(patterned(10_000));
+  await waitUntil("a consumer", () => created.getReceived() === 1);
+  await streams.purge("OBJ_o", { filter: subject, keep: 1 });
+  expect((await download()).status).toBe(502);
+  await streams.purge("OBJ_o", { filter: subject });
+  expect((await download()).status).toBe(502);
+});
+
 test("a range near the end does not transfer the rest", async () => {
   await using gateway = await TestGateway.start();
   await gateway.call("POST /objm/buckets/o");

@@ -123,10 +123,13 @@ async function download(call: Call, object: StoredObject, info: ObjectInfo): Pro
   }
   const range = requestedRange(call, version, size);
   const { start, end } = range ?? { start: 0, end: size };
-  const parts = end - start === size ? object.read(info) : object.readRange(info, { start, end });
+  const readBody = async (): Promise<Reply["body"]> =>
+    end - start === size
+      ? ((await object.readSmall(info)) ?? downloadBody(call, object.read(info)))
+      : downloadBody(call, object.readRange(info, { start, end }));
   return {
     status: range === null ? 200 : 206,
-    body: call.request.method === "HEAD" ? null : await downloadBody(call, parts),
+    body: call.request.method === "HEAD" ? null : await readBody(),
     headers: {
       ...contentHeaders(info.headers),
       "accept-ranges": "bytes",
