@@ -24,36 +24,28 @@ export interface LoadClocks {
   threadCpuMillis(): number;
 }
 
+/** One object serves all spans at its depth, so it is valid only until its span ends. */
 export class LoadSpan implements LoadCause {
-  readonly kind: string;
-  readonly client: LoadClient | null;
-  readonly stream: LoadStream | null;
+  kind: string = backgroundCause.kind;
+  client: LoadClient | null = null;
+  stream: LoadStream | null = null;
   /** The factor for the measured time; 0 if the span is not timed. */
-  readonly weight: number;
+  weight = 0;
   /** Null for the span that represents an idle loop. */
   readonly outer: LoadSpan | null;
+  inner: LoadSpan | null = null;
+  /** The latest result of `LoadMeter.cause`, which is reused while it is equal. */
+  copy: LoadCause = backgroundCause;
 
-  constructor(
-    kind: string,
-    client: LoadClient | null,
-    stream: LoadStream | null,
-    weight: number,
-    outer: LoadSpan | null,
-  ) {
-    this.kind = kind;
-    this.client = client;
-    this.stream = stream;
-    this.weight = weight;
+  constructor(outer: LoadSpan | null) {
     this.outer = outer;
   }
 }
 
-const idle: LoadSpan = new LoadSpan(backgroundCause.kind, null, null, 0, null);
-
 export class LoadMeter {
   /** Each is called when a period has ended. That may be in the middle of any other work. */
   readonly listeners: Set<(period: LoadPeriod) => void> = new Set();
-  #current: LoadSpan = idle;
+  #current: LoadSpan = new LoadSpan(null);
   #running: { readonly clocks: LoadClocks; readonly history: LoadHistory } | null = null;
   #sinceMillis = 0;
   #readsLeft = 0;
@@ -67,13 +59,19 @@ export class LoadMeter {
     this.#running = { clocks, history };
   }
 
-  /** The cause of the running work. Keep it with work that is deferred. */
+  /** The cause of the running work, to keep with work that is deferred. */
   get cause(): LoadCause {
-    return this.#current;
+    const span = this.#current;
+    const { kind, client, stream, copy } = span;
+    if (copy.kind !== kind || copy.client !== client || copy.stream !== stream) {
+      span.copy = { kind, client, stream };
+    }
+    return span.copy;
   }
 
-  get isTiming(): boolean {
-    return this.#current.weight > 0;
+  /** Like `cause`, but allocates nothing and must not be kept. */
+  get current(): LoadCause {
+    return this.#current;
   }
 
   /** Opens a span that is always timed, for work that may be rare and long. */
@@ -89,14 +87,14 @@ export class LoadMeter {
   /** Opens a span that is timed if the current one is. Outside any span, it is like `sample`. */
   nest(kind: string, client: LoadClient | null, stream: LoadStream | null): LoadSpan {
     const current = this.#current;
-    return current === idle
+    return current.outer === null
       ? this.sample(kind, client, stream)
       : this.#open(kind, client, stream, current.weight);
   }
 
   /** Also ends the nested spans that an exception has left open. */
   end(span: LoadSpan): void {
-    this.#switchTo(span.outer ?? idle);
+    this.#switchTo(span.outer ?? span);
   }
 
   /** Runs the work in a span that is always timed. */
@@ -123,7 +121,13 @@ export class LoadMeter {
     stream: LoadStream | null,
     weight: number,
   ): LoadSpan {
-    const span = new LoadSpan(kind, client, stream, weight, this.#current);
+    const outer = this.#current;
+    outer.inner ??= new LoadSpan(outer);
+    const span = outer.inner;
+    span.kind = kind;
+    span.client = client;
+    span.stream = stream;
+    span.weight = weight;
     this.#switchTo(span);
     return span;
   }

@@ -113,7 +113,7 @@ export class Router {
     }
     return label === undefined
       ? null
-      : load.nest(label.kind, label.client ?? load.cause.client, label.stream);
+      : load.nest(label.kind, label.client ?? load.current.client, label.stream);
   }
 
   #reclaim(): void {

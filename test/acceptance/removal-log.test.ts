@@ -28,11 +28,7 @@ test("the dashboard, the HTTP gateway and midge apply leave lines with user and 
   for (const method of ["POST", "DELETE"]) {
     await fetch(`${gateway.url}/v1/kvm/buckets/b`, { method, headers: basic("ann", "hunter2") });
   }
-  const post = async (
-    name: string,
-    body: object,
-    secret = "",
-  ): Promise<Record<string, string>> => {
+  const post = async (name: string, body: object, secret = ""): Promise<Record<string, string>> => {
     const headers = { "content-type": "application/json", "midge-session": secret };
     const init = { method: "POST", headers, body: JSON.stringify(body) };
     const response = await fetch(`${monitorUrl}/dashboard/${name}`, init);

@@ -12,7 +12,8 @@ const kindNames: Readonly<Record<SessionKind, string>> = {
   leafnode: "Leafnode",
 };
 
-type LoadedSession = Pick<ConnectionSession, "kind" | "account" | "isRegistered"> & {
+type LoadedSession = Pick<ConnectionSession, "kind" | "isRegistered"> & {
+  readonly account: { readonly name: string } | null;
   /** Only a client has these three. */
   readonly identity?: object | null;
   readonly details?: { readonly name: string; readonly user: string };
@@ -31,11 +32,24 @@ export interface LoadedConnection {
 
 export class ConnectionLoad implements LoadClient {
   readonly serverId: string;
-  readonly #connection: LoadedConnection;
+  #connection: LoadedConnection;
 
   constructor(connection: LoadedConnection, serverId: string) {
     this.#connection = connection;
     this.serverId = serverId;
+  }
+
+  /**
+   * Copies what a report needs. The history outlasts the connection, and must not keep it or a
+   * stopped server in memory.
+   */
+  detach(): void {
+    const { cid, host, port, session } = this.#connection;
+    const { name, user } = this.describe();
+    const identity = this.#isLoggedIn ? {} : null;
+    const account = { name: this.account };
+    const copy = session && { kind: session.kind, account, identity, details: { name, user } };
+    this.#connection = { cid, host, port, session: copy };
   }
 
   get #isLoggedIn(): boolean {

@@ -539,6 +539,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     if (!this.isClosed) {
       const cause = { kind: loadKind.logins, client: this.#load, stream: null };
       this.#deps.load.charge(cause, () => this.#close(given));
+      this.#load.detach();
     }
   }
 

@@ -2,13 +2,14 @@
 // outboxes in the order in which they were first written to, so each input accounts for one range
 // of that list.
 
-import type { LoadCause } from "../../base/load-cause.ts";
+import type { LoadClient } from "../../base/load-cause.ts";
 import type { LoadMeter, LoadSpan } from "../../base/load-meter.ts";
 
 export class WriteCauses {
   readonly #load: LoadMeter;
   /** Only the first `#count` entries are in use. Each range ends before its entry in `#ends`. */
-  readonly #causes: (LoadCause | null)[] = [];
+  readonly #kinds: string[] = [];
+  readonly #clients: (LoadClient | null)[] = [];
   readonly #ends: number[] = [];
   #count = 0;
   #listed = 0;
@@ -24,7 +25,9 @@ export class WriteCauses {
   /** The running work has caused the writes since the last call, up to this length of the list. */
   note(touchedCount: number): void {
     if (touchedCount > this.#listed) {
-      this.#causes[this.#count] = this.#load.cause;
+      const { kind, client } = this.#load.current;
+      this.#kinds[this.#count] = kind;
+      this.#clients[this.#count] = client;
       this.#ends[this.#count++] = touchedCount;
     }
     this.#listed = touchedCount;
@@ -39,17 +42,16 @@ export class WriteCauses {
       return;
     }
     this.#endSpan();
-    const cause = next < this.#count ? this.#causes[next] : null;
     this.#next++;
-    if (cause) {
-      this.#span = this.#load.nest(cause.kind, cause.client, cause.stream);
+    if (next < this.#count) {
+      this.#span = this.#load.nest(this.#kinds[next] ?? "", this.#clients[next] ?? null, null);
     }
   }
 
   afterFlush(): void {
     this.#endSpan();
     for (let at = 0; at < this.#count; at++) {
-      this.#causes[at] = null;
+      this.#clients[at] = null;
     }
     this.#count = 0;
     this.#listed = 0;

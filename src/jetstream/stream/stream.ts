@@ -640,7 +640,7 @@ export class Stream implements StreamCore {
   guarded<Argument = void>(work: (argument: Argument) => unknown): (argument: Argument) => unknown {
     return (argument) => {
       const meter = this.#meter;
-      const { kind, client, stream } = meter.cause;
+      const { kind, client, stream } = meter.current;
       const span = stream === this.load ? null : meter.nest(kind, client, this.load);
       try {
         return work(argument);
@@ -697,7 +697,7 @@ export class Stream implements StreamCore {
   }
 
   #onDurable(): void {
-    const span = this.#meter.nest(loadKind.storing, this.#meter.cause.client, this.load);
+    const span = this.#meter.nest(loadKind.storing, this.#meter.current.client, this.load);
     const { settled } = this.committer;
     this.#queue.release(settled);
     if (this.#visibility.release(this.isReplicated ? this.store.written : this.store.durable)) {

@@ -70,6 +70,14 @@ test("a nested span interrupts the outer one, and idle time is charged to nothin
   expect(meter.window().busy).toBe(0.05);
 });
 
+test("a cause that was kept is not changed by later spans", () => {
+  const { meter } = new Rig();
+  const first = { kind: "first", client: clientNamed("a"), stream: orders };
+  const kept = meter.charge(first, () => meter.cause);
+  meter.charge({ kind: "second", client: null, stream: null }, () => meter.cause);
+  expect(kept).toEqual(first);
+});
+
 test("work leaves the window after ten seconds", () => {
   const rig = new Rig();
   rig.work("messaging", 500);
