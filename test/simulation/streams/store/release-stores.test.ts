@@ -1,7 +1,8 @@
 // Stores that earlier releases wrote open with all their messages, consumer state, message ids and
-// buckets, and accept new writes. test/support/write-release-store.ts generated them.
+// buckets, and accept new writes. test/support/write-release-store.ts and write-release-files.ts
+// generated them.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { store as clustered } from "../../../support/release-stores/6f5ed1f.ts";
 import { store as queued } from "../../../support/release-stores/7b1b5277-queues.ts";
 import { store as edited } from "../../../support/release-stores/8ef10403.ts";
@@ -12,13 +13,19 @@ import { store as recycled } from "../../../support/release-stores/562eb900.ts";
 import { store as checkpointed } from "../../../support/release-stores/635b3c41.ts";
 import { store as withTerms } from "../../../support/release-stores/22491272.ts";
 import { store as single } from "../../../support/release-stores/a1602891.ts";
+import {
+  killedPulls,
+  scrubbing,
+  stoppedPulls,
+} from "../../../support/release-stores/a1602891-files.ts";
 import { store as killed } from "../../../support/release-stores/a1602891-queues.ts";
 import { store as withFilters } from "../../../support/release-stores/a1602891-sources.ts";
 import { store as standalone } from "../../../support/release-stores/fae3a15.ts";
+import { purging, reserving } from "../../../support/release-stores/fedf8d0f-files.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
 import { untilHealthy } from "../support/server-health.ts";
-import { lead } from "../support/stored-files.ts";
+import { filesOf, filesWith, lead, publish } from "../support/stored-files.ts";
 import { restore } from "../support/stream-backup.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 import { idOf, sequenceOf, success } from "../support/workload.ts";
@@ -207,3 +214,76 @@ test.each([1, 2, 3])(
     });
   },
 );
+
+test("the scrubber resumes at the position that commit a1602891 saved", async () => {
+  const cluster = new StreamCluster(1, []);
+  await unpack(cluster, scrubbing);
+  using prefetch = spyOn(cluster.machine(0).disk, "prefetch");
+  cluster.start(0, { cluster: null });
+  await cluster.play(() => cluster.pause(8000));
+  expect(prefetch.mock.calls.map(([path]) => path)).toEqual([
+    "/data/jetstream/$G/streams/B/messages/0000000002.log",
+    "/data/jetstream/$G/streams/C/messages/0000000001.log",
+  ]);
+});
+
+test.each([
+  ["stopped", stoppedPulls],
+  ["killed", killedPulls],
+])(
+  "the pull requests of a %s cluster of commit a1602891 keep their counts and deadlines",
+  async (_, store) => {
+    const cluster = new StreamCluster(1, []);
+    await unpack(cluster, store);
+    // Both requests had 115 seconds left, and the stores are opened a minute later. The first
+    // asked for 3 messages and had received one, and the second asked for 5.
+    const received = ["first", "second"].map((inbox) => {
+      const texts: string[] = [];
+      cluster.client(0).subscribe(inbox, ({ headers, body }) => texts.push(body || headers));
+      return texts;
+    });
+    for (const at of [0, 1, 2]) {
+      cluster.start(at);
+    }
+    await cluster.play(async () => {
+      const beforeDeadline = cluster.pause(50_000);
+      await untilHealthy(cluster);
+      await publish(cluster, 0, "S", [..."bcdef"]);
+      await beforeDeadline;
+      expect(received.map(({ length }) => length)).toEqual([2, 3]);
+      expect(received.flat().sort()).toEqual([..."bcdef"]);
+      await cluster.pause(10_000);
+      expect(received[1]?.[3]).toContain("408 Request Timeout\r\nNats-Pending-Messages: 2\r\n");
+    });
+  },
+);
+
+test("the erasure of a purge that commit fedf8d0f began is completed", async () => {
+  const cluster = new StreamCluster(1, []);
+  await unpack(cluster, purging);
+  expect(filesWith(cluster, 0, "secret")).toHaveLength(1);
+  cluster.start(0, { cluster: null });
+  await cluster.play(async () => {
+    await cluster.pause(30_000);
+    expect(filesWith(cluster, 0, "secret")).toEqual([]);
+    expect(filesOf(cluster, 0, /\/purged$/).size).toBe(0);
+    expect(await untilReplicasAgree(cluster, "S")).toMatchObject([{ sequence: 3, body: "kept" }]);
+  });
+});
+
+test("a filter that commit fedf8d0f reserved keeps its jobs until the stored time", async () => {
+  const cluster = new StreamCluster(1, []);
+  // The server starts a minute before the reservation's hour ends.
+  await unpack(cluster, { ...reserving, writtenMillis: reserving.writtenMillis + 58 * 60_000 });
+  cluster.start(0, { cluster: null });
+  await cluster.play(async () => {
+    const jobs = async (name: string): Promise<readonly string[]> =>
+      (await untilReplicasAgree(cluster, name)).map(({ body }) => body);
+    await publish(cluster, 0, "a", ["reserved"]);
+    await publish(cluster, 0, "b", ["other"]);
+    await cluster.pause(40_000);
+    expect([await jobs("Q"), await jobs("M")]).toEqual([["reserved"], ["reserved", "other"]]);
+    await cluster.pause(30_000);
+    expect(await jobs("Q")).toEqual([]);
+  });
+});

@@ -1,0 +1,34 @@
+// A cluster's import that an earlier release has begun is completed from its `remainder` files.
+// test/support/write-release-files.ts generated the stores.
+
+import { expect, test } from "bun:test";
+import { importConfig, startImport, writeStore } from "../../support/imported-servers.ts";
+import { importing } from "../../support/release-stores/a1602891-files.ts";
+import { ConfiguredServers, ip } from "./configured-servers.ts";
+
+test("an import of commit a1602891 creates its memory stream, and refuses the lost server", async () => {
+  const files = new Map<string, Uint8Array>();
+  const archive = new Bun.Archive(Buffer.from(importing.archive, "base64"));
+  for (const [name, file] of await archive.files()) {
+    files.set(name, await file.bytes());
+  }
+  const servers = new ConfiguredServers();
+  // The third server is an empty replacement, which the memory stream needs for its third replica.
+  for (const at of [0, 1, 2]) {
+    writeStore(servers, at, files);
+    servers.start(at, importConfig);
+  }
+  const client = servers.client(0, "a");
+  await servers.run(5000);
+  const api = async (subject: string): Promise<unknown> =>
+    JSON.parse((await servers.finish(client.request(`$JS.API.${subject}`)))?.body ?? "null");
+  expect(await api("STREAM.INFO.MEMORY")).toMatchObject({ config: { storage: "memory" } });
+  expect(await api("CONSUMER.NAMES.MEMORY")).toMatchObject({ consumers: ["kept"] });
+  expect(await api("STREAM.NAMES")).toMatchObject({ total: 15 });
+  expect(await api("STREAM.INFO.PLAIN")).toMatchObject({ state: { messages: 21, last_seq: 24 } });
+  servers.kill(2);
+  servers.simulation.machine(ip(2)).disk.removeDirectory("/data");
+  startImport(servers, 2);
+  await servers.run(2000);
+  expect(servers.complaints(2)).toContainEqual(expect.stringContaining("was declared lost"));
+});
