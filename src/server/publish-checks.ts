@@ -28,6 +28,7 @@ export function installPublishChecks(
     );
   };
   const inspection = { ...deps, mayCrossLeafLink };
+  broker.clients.isStored = deps.isStored;
   broker.clients.inspector = (...first) => {
     const { inspectForJetStream } = loadEntryInspection();
     broker.clients.inspector = (user, publish, account) =>

@@ -1,6 +1,7 @@
 // Creates client sessions: it enforces max_connections, maintains their INFO lines, supplies their
 // dependencies, and notifies listeners of connects and disconnects.
 
+import type { Destination } from "../../accounts/destinations.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import { type Authenticator, type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
 import type { Host } from "../../ports/host.ts";
@@ -78,6 +79,8 @@ export class ClientSessions {
   onHeaderPublish: SessionDeps["onHeaderPublish"] | null = null;
   /** Checks the JetStream headers and requests of restricted users. */
   inspector: PublishInspector | null = null;
+  /** Whether a stream stores the messages on this subject. */
+  isStored: (destination: Destination) => boolean = () => false;
   #serverInfo: ServerInfo;
   #websocketInfo: ServerInfo;
 
@@ -190,10 +193,16 @@ export class ClientSessions {
       permissionSets: this.#permissionSets,
       messageIds: new MessageIdScopes(this.#deps.crypto),
       nameSender: (slot, account, subject, headers) => {
-        const leaves = broker.fabric
+        // Subscribers see the header too, so it is added only for a stream on another server, and
+        // not if a client or a leaf node of this server would get it.
+        const kinds = broker.fabric
           .match(account.index, subject)
-          .some((receiver) => broker.connections.at(receiver.slot)?.connection.linkKind);
-        const sender = leaves ? broker.requesters.requesterOf(slot) : null;
+          .flatMap((receiver) => broker.connections.at(receiver.slot)?.session.kind ?? []);
+        const isNamed =
+          kinds.length > 0 &&
+          kinds.every((kind) => kind === "route" || kind === "gateway") &&
+          this.isStored({ account, subject });
+        const sender = isNamed ? broker.requesters.requesterOf(slot) : null;
         return withSender(headers, sender, this.#deps.serverInfo.serverName);
       },
       admissions: broker.admissions,

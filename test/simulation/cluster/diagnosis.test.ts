@@ -582,7 +582,8 @@ describe("the note about missing authentication", () => {
     ["accounts { $SYS { users: [{ user: s, password: s }] } }", ["clients"]],
     ["authorization { users: [{ user: nameOnly }] }", ["clients"]],
     [`${users}\ngateway { name: g, port: 7222 }`, ["gateways"]],
-    [`listen: "127.0.0.1:4222"\n${hub}`, ["leaf nodes"]],
+    [`listen: "127.0.0.1:4222"\nleafnodes { listen: "0.0.0.0:7422" }`, ["leaf nodes"]],
+    [`listen: "127.0.0.1:4222"\n${hub}`, []],
     [`${users}\n${hub}`, []],
   ])("follows config check for %j, and ends with a reload", async (config, peers) => {
     const world = new World();
