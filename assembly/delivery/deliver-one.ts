@@ -159,8 +159,7 @@ function isDeniedAlone(subscription: Subscription, subject: usize, length: usize
 
 function isDenied(subscription: Subscription, slot: Slot, subject: usize, length: usize): bool {
   return (
-    ((subscription.flags & SUB_FILTERS_DENIED) != 0 &&
-      (isDeniedToSlot(slot, subject, length) || isBeyondGrant(slot))) ||
+    ((subscription.flags & SUB_FILTERS_DENIED) != 0 && isDeniedToSlot(slot, subject, length)) ||
     ((subscription.flags & SUB_OWN_DENIALS) != 0 && isDeniedAlone(subscription, subject, length))
   );
 }
@@ -308,6 +307,10 @@ function deliverSlowly(subscription: Subscription): bool {
 
 // Delivers the message with its own frame prefix.
 function deliverAsPresented(subscription: Subscription, slot: Slot): bool {
+  if (subscription.flags & SUB_FILTERS_DENIED && isBeyondGrant(slot)) {
+    // It counts as received, so that the consumer continues, as it would on another server.
+    return true;
+  }
   if (subscription.flags & SUB_HANDED) {
     return deliverToMqtt(subscription, slot);
   }

@@ -45,7 +45,13 @@ export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
   const hasGap = isResumed && (await mayHaveGap(call, stream, firstSequence, reader.pending));
   const first = eventText(isReset ? "reset" : "ready", hasGap ? { gap: true } : {}, startId);
   return eventReply(call, first, async () => {
-    const deliveries = await reader.next();
+    // The server rejects the pulls of a consumer whose filter exceeds a reduced grant.
+    const deliveries = await reader.next().catch((failure: unknown) => {
+      if (call.connection.permissions === permissions) {
+        throw failure;
+      }
+      return [];
+    });
     if (call.connection.permissions !== permissions) {
       // A consumer keeps the filter that was allowed when it was created, so it is replaced.
       permissions = call.connection.permissions;

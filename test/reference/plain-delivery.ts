@@ -118,14 +118,14 @@ function offer(
     return false;
   }
   const permissions = state.permissionsOf(slot);
-  if (
-    subscription.filtersDenied &&
-    (permissions?.deniesDelivery(subject) || permissions?.isBeyondGrant(message))
-  ) {
+  if (subscription.filtersDenied && permissions?.deniesDelivery(subject)) {
     return false;
   }
   if (subscription.alsoDenied.some((pattern) => matches(pattern, subject))) {
     return false;
+  }
+  if (subscription.filtersDenied && permissions?.isBeyondGrant(message)) {
+    return true;
   }
   if (state.refusesFrames(slot)) {
     return false;
