@@ -132,8 +132,8 @@ export const returnedLeadershipMillis = 30_000;
  */
 export const carriedBatchMillis = 10_000;
 /**
- * A replica that is to be removed serves direct gets for this long and three round trips as a
- * follower, until a new leader has subscribed.
+ * A replica that is to be removed together with its leader serves direct gets for this long and
+ * three round trips as a follower, until a new leader has subscribed.
  */
 export const leavingReplicaMillis = 200;
 /**

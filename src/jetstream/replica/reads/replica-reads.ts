@@ -135,12 +135,12 @@ export class ReplicaReads implements ReadGate {
 
   /**
    * A removed follower gets no read index any more, so it leaves its gets to the other replicas
-   * beforehand.
+   * beforehand. If the leader stays, there is no successor to wait for, and the removal is imminent.
    */
-  setLeaving(isLeaving: boolean): void {
+  setLeaving(isLeaving: boolean, isLeaderStaying: boolean): void {
     if (isLeaving !== this.#isRemoved) {
       this.#isRemoved = isLeaving;
-      this.#stopIfLeaving();
+      this.#stopIfLeaving(isLeaderStaying ? 0 : this.#successorMillis);
     }
   }
 
@@ -158,9 +158,13 @@ export class ReplicaReads implements ReadGate {
     }
   }
 
-  #stopIfLeaving(): void {
+  /** The time in which a new leader subscribes to direct gets. */
+  get #successorMillis(): number {
+    return leavingReplicaMillis + 3 * (this.#queue.group?.paths.maxRoundTripMillis ?? 0);
+  }
+
+  #stopIfLeaving(millis: number = this.#successorMillis): void {
     if (this.#isLeaving) {
-      const millis = leavingReplicaMillis + 3 * (this.#queue.group?.paths.maxRoundTripMillis ?? 0);
       const { timers, direct } = this.#stream;
       const mustStop = (): boolean => this.#isLeaving && this.#queue.group?.isLeading !== true;
       timers.after(millis, () => {
