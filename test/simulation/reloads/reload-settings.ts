@@ -156,12 +156,13 @@ const logins: Scene = {
   ]),
 };
 
+const userLists = [
+  "{ user: a, password: one }",
+  "{ user: a, password: one }, { user: b, password: one }",
+];
+
 const userValues: Values = {
-  list: [
-    "",
-    "{ user: a, password: one }",
-    "{ user: a, password: one }, { user: b, password: one }",
-  ],
+  list: ["", ...userLists],
   user: ["{ user: a, password: one }", "{ user: b, password: one }"],
   password: ["one", `"${hashOf("two")}"`, `"${hashOf("one")}"`].map(
     (secret) => `{ user: a, password: ${secret} }`,
@@ -221,7 +222,8 @@ const loginSettings: readonly Setting[] = [
   ...settingsIn(
     "authorization.users",
     within(logins, (value) => `authorization { users: [${value}] }`),
-    userValues,
+    // An empty list is a configuration error here.
+    { ...userValues, list: userLists },
   ),
   ...settingsIn(
     "accounts.users",

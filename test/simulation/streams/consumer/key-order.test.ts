@@ -24,7 +24,7 @@ test("a redelivery may cross a long line while the leader confirms an acknowledg
     new ClusterRun(88, "keys", { ...plots.keys, faults: ["partialFailure"], faultCount: 1 }),
   ));
 
-test("an ordered consumer is rejected while a server is not known to support it", async () => {
+test("an ordered consumer is created while a server has been down since the others started", async () => {
   const cluster = new StreamCluster(1);
   const metadata = { "midge.order.key": "subject" };
   const config = { durable_name: "C", ack_policy: "explicit", metadata };
@@ -39,8 +39,6 @@ test("an ordered consumer is rejected while a server is not known to support it"
     await Promise.all([0, 1, 2].map((at) => cluster.stop(at)));
     cluster.start(0);
     cluster.start(1);
-    expect(await create("10094")).toContain("upgrade, start or remove three");
-    cluster.start(2);
     expect(await create("created")).toContain('"midge.order.status":"active"');
   });
 }, 60_000);
