@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
+import { forgottenWorker } from "../../support/sequences/allowed-differences.ts";
 import { variants } from "../../support/sequences/breaks.ts";
 import type { Script } from "../../support/sequences/script.ts";
 import { failuresOf, playBoth, scriptOf, variantOf } from "../../support/sequences/sequence-run.ts";
@@ -39,6 +40,30 @@ test.each(variants.filter(({ name }) => name === "stop" || name === "kill"))(
     const [player] = await playBoth(simulatedServers(1), [script], variant);
     expect(player?.findings).toEqual([]);
     expect(player?.trace[3]).toMatchObject({ stored: "[1,2]", last: "3" });
+  },
+  60_000,
+);
+
+test.each([
+  ["stop", true, []],
+  ["stop", false, [forgottenWorker]],
+  ["restore", true, [forgottenWorker]],
+] as const)(
+  "a deleted worker is forgotten only in a restore or without a copy (%s, with a copy: %p)",
+  async (kind, hasCopy, allowed) => {
+    const copy = { kind: "copy", isMirror: true, isWorkQueue: false, filters: [] } as const;
+    const script: Script = [
+      { kind: "create", settings: { retention: "workqueue" } },
+      { kind: "add", consumer: "x", settings: { filters: ["a"] } },
+      ...(hasCopy ? [copy] : []),
+      { kind: "delete", consumer: "x" },
+      { kind: "break" },
+      copy,
+      { kind: "publish", messages: [{ subject: "a", id: 1, headers: {} }] },
+    ];
+    const variant = { name: "", servers: 1, replicas: 1, breaks: [kind] };
+    const [player] = await playBoth(simulatedServers(1), [script], variant);
+    expect(player?.findings.map((finding) => finding.kind)).toEqual([...allowed]);
   },
   60_000,
 );
