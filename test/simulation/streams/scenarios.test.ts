@@ -25,11 +25,12 @@ for (const [at, file] of readdirSync(directory).sort().entries()) {
     const stream = `S${at}`;
     await cluster.play(async () => {
       const told = await new ScenarioPlayer(cluster, stream).play(text);
+      // The stream is deleted first, so that a wrong transcript does not fail later scenarios too.
+      await cluster.ask(cluster.alive[0] ?? 0, `$JS.API.STREAM.DELETE.${stream}`, "", () => true);
       if (isWriting) {
         writeFileSync(path, told);
       }
       expect(told).toBe(isWriting ? told : text);
-      await cluster.ask(cluster.alive[0] ?? 0, `$JS.API.STREAM.DELETE.${stream}`, "", () => true);
     });
   }, 60_000);
 }
