@@ -63,7 +63,7 @@ import type { StreamPlacement } from "./stream-placement.ts";
  * long.
  */
 const maxBlockedChangeMillis = 2000;
-/** How long a create waits for servers that are connected and about to join the meta group. */
+/** How long a create or restore waits for connected servers to join the meta group. */
 const gatherMillis = 4000;
 const gatherRetryMillis = 50;
 /**
@@ -120,7 +120,7 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   #create(change: StreamChange, waitedMillis: number, onDone: OnChange<string>): void {
-    const { placement, restores, isGathering, timers } = this.#deps;
+    const { placement, restores, timers } = this.#deps;
     const { name: account } = change.account;
     const checked = this.#validate(change, null, null);
     if (!this.#mayPropose) {
@@ -130,7 +130,7 @@ export class MetaCatalog implements StreamCatalog {
     } else if (this.#find(account, change.config.name) !== null) {
       this.#confirm(account, change.config.name, "create", onDone);
     } else {
-      const mayWait = isGathering() && waitedMillis < gatherMillis;
+      const mayWait = this.#mayWait(waitedMillis);
       const error = placement.place(account, checked.value, change.near, mayWait);
       if (error !== null && mayWait) {
         const again = (): void => this.#create(change, waitedMillis + gatherRetryMillis, onDone);
@@ -141,6 +141,10 @@ export class MetaCatalog implements StreamCatalog {
         );
       }
     }
+  }
+
+  #mayWait(waitedMillis: number): boolean {
+    return this.#deps.isGathering() && waitedMillis < gatherMillis;
   }
 
   update(change: StreamChange, onDone: OnChange<string>): void {
@@ -228,22 +232,43 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   restore(change: StreamChange, onReady: OnChange<StreamRestore>, relay?: RestoreRelay): void {
-    const { restores, local } = this.#deps;
+    const { restores } = this.#deps;
     const [account, stream] = [change.account.name, change.config.name];
     if (relay?.request.placed !== undefined) {
       restores.receive(account, relay.request.placed, onReady);
       return;
     }
-    this.#inOrder(account, stream, onReady, (done) => {
-      const exists = (this.#find(account, stream) ?? local.unreplicated(account, stream)) !== null;
-      const checked =
-        exists || restores.isRestoring(account, stream)
-          ? refused(apiErrors.streamNameExistRestoreFailed)
-          : this.#validate(change, null, null, true);
-      if (checked.ok) {
-        restores.begin({ account, config: checked.value, near: change.near, relay }, done);
+    this.#inOrder(account, stream, onReady, (done) => this.#restore(change, relay, 0, done));
+  }
+
+  #restore(
+    change: StreamChange,
+    relay: RestoreRelay | undefined,
+    waitedMillis: number,
+    onReady: OnChange<StreamRestore>,
+  ): void {
+    const { restores, local, timers } = this.#deps;
+    const [account, stream] = [change.account.name, change.config.name];
+    const exists = (this.#find(account, stream) ?? local.unreplicated(account, stream)) !== null;
+    const checked =
+      exists || restores.isRestoring(account, stream)
+        ? refused(apiErrors.streamNameExistRestoreFailed)
+        : this.#validate(change, null, null, true);
+    if (!checked.ok) {
+      onReady({ kind: "refused", error: checked.refusal });
+      return;
+    }
+    const again = (): void =>
+      this.#mayPropose
+        ? this.#restore(change, relay, waitedMillis + gatherRetryMillis, onReady)
+        : onReady({ kind: "retry" });
+    restores.begin({ account, config: checked.value, near: change.near, relay }, (result) => {
+      const lacksServers =
+        result.kind === "refused" && result.error.errCode === apiErrors.clusterNoPeers("").errCode;
+      if (lacksServers && this.#mayWait(waitedMillis)) {
+        timers.after(gatherRetryMillis, again);
       } else {
-        done({ kind: "refused", error: checked.refusal });
+        onReady(result);
       }
     });
   }
