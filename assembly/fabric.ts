@@ -8,7 +8,6 @@ import {
   moveOutbox,
   takeOverflowed as nextOverflowed,
   takeTouched as nextTouched,
-  touchedCount,
   noteAppended,
   outboxBytes as outboxBytesOf,
   outboxLength as outboxLengthOf,
@@ -16,6 +15,7 @@ import {
   setMaxPending as setMaxPendingTo,
   takenBytes as takenBytesLately,
   took as tookFrom,
+  touchedCount,
 } from "./connection/outbox";
 import {
   FLAG_AVOIDED,

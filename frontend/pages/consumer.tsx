@@ -248,13 +248,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
         consumer={consumer}
       >
         <Panel title={title} note={visible(account)}>
-          <ErrorText
-            text={
-              error ||
-              consumer.offline ||
-              (consumer.dead_letters?.problem ?? "")
-            }
-          />
+          <ErrorText text={error || consumer.offline || (consumer.dead_letters?.problem ?? "")} />
           <Summary {...props} />
           <ConfigJson config={consumer.config} />
           {isOwn ? <ConsumerActions {...props} /> : <LoginHint account={account} />}

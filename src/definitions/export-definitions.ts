@@ -1,11 +1,11 @@
 // Reads the streams and durable consumers of an account through the JetStream API, and returns them
 // as a definitions file. `midge definitions` and the dashboard both use it.
 
-import type { ClientConnection } from "../client/client-connection.ts";
 import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
 import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request.ts";
+import type { ClientConnection } from "../client/client-connection.ts";
 import {
   Fields,
   isJsonObject,

@@ -224,7 +224,8 @@ export class AccountSource implements Service {
     const operators = this.#operators;
     const now = this.#host.clock.monotonicMillis();
     const isMissing = now < (this.#missing.get(publicKey) ?? 0);
-    const mayExist = isNkeyId(publicKey, "account") && operators?.logins.isPinned(publicKey) === true;
+    const mayExist =
+      isNkeyId(publicKey, "account") && operators?.logins.isPinned(publicKey) === true;
     const found = mayExist && !isMissing ? operators.fetch(publicKey) : null;
     const miss = (): void => {
       if (this.#missing.size >= maxMissingAccounts) {

@@ -9,7 +9,11 @@ import { confirm, ensure, goTo, openDialog, outcome, panelOf } from "./browser-c
 import { openKey } from "./buckets.ts";
 import type { Workplace } from "./development.ts";
 
-export async function fill(connection: NatsConnection, subject: string, count: number): Promise<void> {
+export async function fill(
+  connection: NatsConnection,
+  subject: string,
+  count: number,
+): Promise<void> {
   const client = jetstream(connection);
   await Promise.all(Array.from({ length: count }, () => client.publish(subject, "m")));
 }

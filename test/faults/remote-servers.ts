@@ -9,7 +9,8 @@ import { untilHealthy } from "../support/server-cluster.ts";
 import { ServerProcess } from "../support/server-process.ts";
 
 const limitMillis = 60_000;
-const systemAccount = "system_account: SYS, accounts { SYS { users: [{ user: sys, password: sys }] } }";
+const systemAccount =
+  "system_account: SYS, accounts { SYS { users: [{ user: sys, password: sys }] } }";
 
 export class RemoteServers implements AsyncDisposable {
   readonly names: readonly string[] = ["far", "leaf"];

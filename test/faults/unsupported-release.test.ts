@@ -174,7 +174,10 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
     const [port = 0] = freePorts(1);
     await using hub = await startHub(port, serverCommand());
     {
-      await using _extending = await start(leafConfig(port, "extension_hint: will_extend"), old.command);
+      await using _extending = await start(
+        leafConfig(port, "extension_hint: will_extend"),
+        old.command,
+      );
       await untilRefused(first(hub), "leaf");
       await eventually("the end of the links", async () => {
         return (await first(hub).page("/leafz"))["leafnodes"] === 0;

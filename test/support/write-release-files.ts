@@ -57,7 +57,7 @@ async function storesAfter(cluster: StreamCluster, story: () => Promise<void>): 
   const servers = cluster.alive;
   await cluster.play(story);
   const stores = servers.map((at) =>
-    filesIn(cluster.machine(at).disk, "/data", cluster.options(at).serverName),
+    filesIn(cluster.machine(at).disk, "/data", cluster.options(at).serverName ?? `${at}`),
   );
   const writtenMillis = cluster.simulation.time.wallMillis();
   return { writtenMillis, files: Object.assign({}, ...stores) };

@@ -1,8 +1,8 @@
 // Creates client sessions: it enforces max_connections, maintains their INFO lines, supplies their
 // dependencies, and notifies listeners of connects and disconnects.
 
-import type { Destination } from "../../accounts/destinations.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
+import type { Destination } from "../../accounts/destinations.ts";
 import { type Authenticator, type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";

@@ -93,8 +93,7 @@ export class FormerWorkers {
     const now = clock.monotonicMillis();
     this.#dropEnded(now);
     this.#filter ??= new SubjectFilter([...this.#until.keys()]);
-    const isReserved =
-      !this.isEmpty && this.#filter.matchesAt(bytes, subjectStart, subjectLength);
+    const isReserved = !this.isEmpty && this.#filter.matchesAt(bytes, subjectStart, subjectLength);
     if (isReserved) {
       this.#expiry.ensure(timers, Math.ceil(this.#firstEndMillis - now), onExpired);
     }

@@ -7,9 +7,9 @@ import type { Timers } from "../../ports/timers.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import { feedsCopy, filtersOf } from "../consumer/config/consumer-config.ts";
 import type { Consumer } from "../consumer/consumer.ts";
-import type { JobReservations } from "../stream/stream-listener.ts";
 import type { MessageView } from "../store/message-view.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
+import type { JobReservations } from "../stream/stream-listener.ts";
 import { FormerWorkers } from "./former-workers.ts";
 
 export class QueueCopies implements JobReservations {

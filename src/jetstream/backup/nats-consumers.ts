@@ -72,7 +72,10 @@ export function* keepingPassedMessages<T extends ConsumerWithState>(
     ...one,
     state: one.state && {
       ...one.state,
-      ...(trackedFrom > 0 && !feedsCopy(one.config) && { trackedFrom: Math.min(trackedFrom, one.state.floorStream + 1) }),
+      ...(trackedFrom > 0 &&
+        !feedsCopy(one.config) && {
+          trackedFrom: Math.min(trackedFrom, one.state.floorStream + 1),
+        }),
       redelivered: redelivered[index],
     },
   }));

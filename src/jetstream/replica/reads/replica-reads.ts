@@ -135,7 +135,8 @@ export class ReplicaReads implements ReadGate {
 
   /**
    * A removed follower gets no read index any more, so it leaves its gets to the other replicas
-   * beforehand. If the leader stays, there is no successor to wait for, and the removal is imminent.
+   * beforehand. If the leader stays, there is no successor to wait for, and the removal is
+   * imminent.
    */
   setLeaving(isLeaving: boolean, isLeaderStaying: boolean): void {
     if (isLeaving !== this.#isRemoved) {

@@ -3,10 +3,10 @@
 // rules change nothing but the draft. Messages from a mirror, a source or the server itself skip
 // the rules that apply only to clients.
 
-import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
 import { isTextAt } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import type { Log } from "../../../ports/log.ts";
 import type { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
@@ -221,7 +221,10 @@ export class Admission {
   #interestRule(draft: MessageDraft): Admitted {
     const { retention, metadata } = this.#stream.config;
     // An interest stream of a definitions file has limits retention at first.
-    if (retention === "interest" || (draft.isTakenFromOrigin && metadata?.[extensionKeys.definitions.pendingRetention])) {
+    if (
+      retention === "interest" ||
+      (draft.isTakenFromOrigin && metadata?.[extensionKeys.definitions.pendingRetention])
+    ) {
       for (const group = draft.groups(); group.next(); ) {
         if (!this.#stream.isWanted(group.subject)) {
           if (group.first === 0 && isDeletedBySender(draft)) {

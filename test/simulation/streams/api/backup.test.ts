@@ -306,7 +306,9 @@ test("restored streams are spread over the servers, and keep their names until t
       await Promise.all(subjects.map((to) => cluster.client(0).request(to, part)));
     }
     for (const name of ["A", "B", "C"]) {
-      const reply = await cluster.client(1).request(`$JS.API.STREAM.CREATE.${name}`, `{"name":"${name}"}`);
+      const reply = await cluster
+        .client(1)
+        .request(`$JS.API.STREAM.CREATE.${name}`, `{"name":"${name}"}`);
       expect(reply?.body).toContain("10058");
     }
     const replies = await Promise.all(subjects.map((to) => cluster.client(0).request(to, "")));
