@@ -22,7 +22,7 @@ import { startHandshake } from "../connection/handshake.ts";
 import { openingSlotOptions } from "../connection/slot-options.ts";
 import type { TransportSecurity } from "../connection/transport-security.ts";
 import type { ImportRouting } from "../imports/import-routing.ts";
-import type { Requesters } from "../imports/request-info.ts";
+import type { Requester, Requesters } from "../imports/request-info.ts";
 import { LogThrottle } from "../log-throttle.ts";
 import type { MessageTraces } from "../trace/message-trace.ts";
 import { ClientSession } from "./client-session.ts";
@@ -81,6 +81,8 @@ export class ClientSessions {
   inspector: PublishInspector | null = null;
   /** Whether a stream stores the messages on this subject. */
   isStored: (destination: Destination) => boolean = () => false;
+  /** A client has sent a rollup of all messages to a stream on another server. */
+  onRemoteRollup: (destination: Destination, sender: Requester) => void = () => undefined;
   #serverInfo: ServerInfo;
   #websocketInfo: ServerInfo;
 
@@ -203,6 +205,9 @@ export class ClientSessions {
           kinds.every((kind) => kind === "route" || kind === "gateway") &&
           this.isStored({ account, subject });
         const sender = isNamed ? broker.requesters.requesterOf(slot) : null;
+        if (sender !== null) {
+          this.onRemoteRollup({ account, subject }, sender);
+        }
         return withSender(headers, sender, this.#deps.serverInfo.serverName);
       },
       admissions: broker.admissions,

@@ -1,7 +1,8 @@
-// Names the sender of a rollup of all messages, so that a stream's leader on another server can log
-// who destroyed its data. Streams remove the header before they store the message.
+// Marks a rollup of all messages with its sender's server and connection id, which a stream's
+// leader on another server logs. Subscribers see the header too, so the user and address appear
+// only in the log of the sender's server. Streams remove the header before they store the message.
 
-import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { goJson } from "../../formats/go-json.ts";
 import { headerEntries, withOnlyHeader, withoutHeader } from "../../protocol/headers.ts";
 import { type Requester, requestInfoHeader } from "../imports/request-info.ts";
 
@@ -23,14 +24,5 @@ export function withSender(
   if (sender === null) {
     return withoutHeader(headers, requestInfoHeader);
   }
-  const { host, cid: id, account: acc, user, name } = sender;
-  const info = {
-    host: omitEmpty(host),
-    id,
-    acc,
-    user: omitEmpty(user),
-    name: omitEmpty(name),
-    server,
-  };
-  return withOnlyHeader(headers, requestInfoHeader, goJson(info));
+  return withOnlyHeader(headers, requestInfoHeader, goJson({ id: sender.cid, server }));
 }

@@ -17,9 +17,9 @@ export function rollupEvents(
       if (own !== null && own.kind !== "JetStream") {
         return own;
       }
-      // The message has crossed a route or gateway, and its entry server has named the sender.
+      // The message has crossed a route or gateway, and its entry server has logged the user.
       const relayed = readClientInfo(headerValue(message.headers, requestInfoHeader) ?? "");
-      return relayed && { ...relayed, kind: undefined };
+      return relayed && { ...relayed, acc: account, kind: undefined };
     },
     onRolledUp: (sender, messages) => {
       const stream = `${account} > ${location.stream}`;

@@ -8,6 +8,7 @@ export type { ClusteredEngineDeps } from "../control/cluster-deps.ts";
 export type { Engine } from "../engine.ts";
 export { framesPrefix, messagesPrefix, SystemTransport } from "../meta-group/system-transport.ts";
 export type { InspectionDeps } from "../permissions/entry-inspection.ts";
+export { RemovalLog } from "../removal-log.ts";
 export { isNatsServerStore, natsServerStoreProblem } from "../store/file/nats-server-store.ts";
 export { hasSpaceAfter } from "../store/file/space-probe.ts";
 export { SpaceWatch } from "../store/file/space-watch.ts";

@@ -65,9 +65,15 @@ test.each([
   }
   await api("STREAM.DELETE.T");
   const by = ' by user "a", account "A", host "10.0.1.1"';
+  // The leader names only the connection, and the sender's server names its user.
+  const sent = lines.filter((line) => line.includes("was sent a rollup"));
+  expect(sent.length).toBe(index === 1 || index === 2 ? 2 : 0);
+  const userOf = (cid: string): string =>
+    sent.find((line) => line.includes(cid))?.replace(/.* by /, " by ") ?? "";
   expect(
     lines
-      .filter((line) => / was /.test(line))
+      .filter((line) => / was /.test(line) && !sent.includes(line))
+      .map((line) => line.replace(/ by account "A"(, cid \d+,).*/, (_match, cid) => userOf(cid)))
       .map((line) => line.replace(/, cid .*/, "").replace(/\(\d+ bytes\)/, "(n bytes)")),
   ).toEqual(
     [
@@ -80,6 +86,19 @@ test.each([
       "stream 'A > T' was deleted with 1 message (n bytes)",
     ].map((text) => `JetStream ${text}${by}`),
   );
+});
+
+test("a subscriber on another server learns neither the user nor the address of a rollup", async () => {
+  const world = await DiagnosedCluster.formed();
+  const config = { name: "T", allow_rollup_hdrs: true, placement: { tags: ["t2"] } };
+  await world.request(0, "$JS.API.STREAM.CREATE.T", config);
+  const seen: string[] = [];
+  world.client(1, "a").subscribe("T", ({ headers }) => void seen.push(headers));
+  const client = world.client(0, "a");
+  await world.run(1000);
+  await world.finish(client.request("T", "x", "Nats-Rollup: all\r\n", 5000));
+  await world.run(20);
+  expect(seen).toEqual([expect.stringMatching(/Info: \{"id":\d+,"server":"s0"\}\r/)]);
 });
 
 test("the removal of a peer leaves a line", async () => {
