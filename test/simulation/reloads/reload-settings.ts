@@ -156,13 +156,12 @@ const logins: Scene = {
   ]),
 };
 
-const userLists = [
-  "{ user: a, password: one }",
-  "{ user: a, password: one }, { user: b, password: one }",
-];
-
 const userValues: Values = {
-  list: ["", ...userLists],
+  list: [
+    "",
+    "{ user: a, password: one }",
+    "{ user: a, password: one }, { user: b, password: one }",
+  ],
   user: ["{ user: a, password: one }", "{ user: b, password: one }"],
   password: ["one", `"${hashOf("two")}"`, `"${hashOf("one")}"`].map(
     (secret) => `{ user: a, password: ${secret} }`,
@@ -221,9 +220,9 @@ const loginSettings: readonly Setting[] = [
   ),
   ...settingsIn(
     "authorization.users",
-    within(logins, (value) => `authorization { users: [${value}] }`),
-    // An empty list is a configuration error here.
-    { ...userValues, list: userLists },
+    // An empty list is a configuration error here, so the block is left out.
+    within(logins, (value) => value && `authorization { users: [${value}] }`),
+    userValues,
   ),
   ...settingsIn(
     "accounts.users",
