@@ -23,15 +23,32 @@ function startOf(query: MessageQuery): Progress {
   return { messages: [], searched: 0, rest: { count: 1, ...query }, isRunning: true, error: "" };
 }
 
-/** A new `query` object starts a new search. */
+function isRepeated(first: MessageQuery, second: MessageQuery): boolean {
+  return JSON.stringify(first) === JSON.stringify(second);
+}
+
+function shownOf(search: Progress & { earlier: Step["messages"] | null }): Step["messages"] {
+  return (search.isRunning ? search.earlier : null) ?? search.messages;
+}
+
+/**
+ * A new `query` object starts a new search. If it equals the last one, the earlier messages remain
+ * until the search ends, so that those which the user has opened stay open.
+ */
 export function useSearch(stream: string, query: MessageQuery): Search {
   const [state, setState] = useState(() => ({
     ...startOf(query),
     query,
     pauseAt: maxSearchedMessages,
+    earlier: null as Step["messages"] | null,
   }));
-  const current =
-    state.query === query ? state : { ...startOf(query), query, pauseAt: maxSearchedMessages };
+  const restarted = (): typeof state => ({
+    ...startOf(query),
+    query,
+    pauseAt: maxSearchedMessages,
+    earlier: isRepeated(state.query, query) ? shownOf(state) : null,
+  });
+  const current = state.query === query ? state : restarted();
   const { rest, isRunning } = current;
   // Each run of this effect is one step. Its result starts the next one. An ordinary effect would
   // be cleaned up only after the next paint, so a step that ended before it would undo a
@@ -60,7 +77,8 @@ export function useSearch(stream: string, query: MessageQuery): Search {
   const pauseAt = current.searched + maxSearchedMessages;
   return {
     ...current,
+    messages: shownOf(current),
     cancel: () => setState({ ...current, isRunning: false }),
-    resume: () => setState({ ...current, isRunning: true, error: "", pauseAt }),
+    resume: () => setState({ ...current, isRunning: true, error: "", pauseAt, earlier: null }),
   };
 }
