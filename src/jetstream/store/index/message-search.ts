@@ -139,6 +139,12 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       this.#positions.next(filter.key, from) === 0 &&
       index.countBetween(from, upTo) * 2 > index.state.messages
     ) {
+      // A match nearby needs no list, as when the reader looks for the same message again.
+      const nearEnd = Math.min(upTo, from + firstStepCost - 1);
+      const near = yield* this.#seekBetween(filter, from, nearEnd, view);
+      if (near !== none) {
+        return near;
+      }
       this.#sparseReaders.set(filter, "listed");
       yield* this.cacheMatches(filter, upTo);
     }
