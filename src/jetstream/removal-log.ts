@@ -131,7 +131,7 @@ function newSeries(kind: Removal["kind"], lines: number): Series {
   return { kind, client: null, lines, requests: 0, messages: 0, streams, hasMoreStreams: false };
 }
 
-/** Clients without a user name, such as those with a token, are told apart by their address. */
+/** Clients without a user name, such as those with a token, are identified by their address. */
 function userOf(client: Remover): string {
   const user = client?.user ?? "";
   return user === "" || user === "[REDACTED]" ? ` ${client?.host ?? ""}` : user;

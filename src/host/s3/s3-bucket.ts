@@ -38,7 +38,7 @@ interface S3Request {
   /** How much data the request moves, which extends its deadline. */
   readonly bytes?: number;
   /** Multiplies the deadline. */
-  readonly patience?: number;
+  readonly timeoutFactor?: number;
 }
 
 const maxListingBytes = 4 * 1024 * 1024;
@@ -53,8 +53,8 @@ const maxSlowdown = 32;
  * A listing must skip the delete markers of a versioned bucket, which can take minutes. Each
  * timeout multiplies the deadline for its prefix by the first factor, up to the second.
  */
-const listingPatienceStep = 4;
-const maxListingPatience = 64;
+const listingTimeoutStep = 4;
+const maxListingTimeoutFactor = 64;
 const maxSlowPrefixes = 4096;
 const crcHeader = "x-amz-checksum-crc32";
 const staleKeyCodes: ReadonlySet<string> = new Set([
@@ -188,9 +188,9 @@ export class S3Bucket implements OpenBucket {
       ...(continuation === null ? [] : [["continuation-token", continuation] as const]),
     ];
     const { clock, timeoutMillis } = this.#deps;
-    const [began, patience] = [clock.monotonicMillis(), this.#slowPrefixes.get(prefix) ?? 1];
+    const [began, timeoutFactor] = [clock.monotonicMillis(), this.#slowPrefixes.get(prefix) ?? 1];
     const result = await this.#send(
-      { method: "GET", key: null, query, patience },
+      { method: "GET", key: null, query, timeoutFactor },
       async (response) => {
         const xml = await bodyWithin(response, maxListingBytes);
         const listing = xml && listingIn(utf8Text(xml), root, prefix);
@@ -199,7 +199,7 @@ export class S3Bucket implements OpenBucket {
       },
     );
     if (result === timedOut) {
-      await this.#noteSlow(prefix, patience);
+      await this.#noteSlow(prefix, timeoutFactor);
     } else if (continuation === null && clock.monotonicMillis() - began < timeoutMillis / 2) {
       this.#slowPrefixes.delete(prefix);
     }
@@ -220,12 +220,15 @@ export class S3Bucket implements OpenBucket {
   }
 
   /** In an outage, a longer deadline would only delay the recovery. */
-  async #noteSlow(prefix: string, patience: number): Promise<void> {
+  async #noteSlow(prefix: string, timeoutFactor: number): Promise<void> {
     const found = await this.head(`${prefix}-`);
     if ("failure" in found && found.failure === "unreachable") {
       return;
     }
-    this.#slowPrefixes.set(prefix, Math.min(patience * listingPatienceStep, maxListingPatience));
+    this.#slowPrefixes.set(
+      prefix,
+      Math.min(timeoutFactor * listingTimeoutStep, maxListingTimeoutFactor),
+    );
     if (this.#slowPrefixes.size > maxSlowPrefixes) {
       const [oldest = ""] = this.#slowPrefixes.keys();
       this.#slowPrefixes.delete(oldest);
@@ -238,7 +241,7 @@ export class S3Bucket implements OpenBucket {
   ): Promise<T | ObjectFailure | ServiceFailure> {
     const { environment, clock } = this.#deps;
     const settings = this.#settings();
-    const { method, body = null, bytes = 0, patience = 1 } = request;
+    const { method, body = null, bytes = 0, timeoutFactor = 1 } = request;
     try {
       const url = urlOf(bucketUrl(settings, environment), settings.prefix, request);
       const keys = await this.#credentials.keys(settings);
@@ -248,7 +251,8 @@ export class S3Bucket implements OpenBucket {
       const headers = await this.#headersOf(settings, request, url, keys);
       headers.set("accept-encoding", "identity");
       const transferMillis = bytes * millisPerByte;
-      const timeoutMillis = this.#deps.timeoutMillis * patience + transferMillis * this.#slowdown;
+      const timeoutMillis =
+        this.#deps.timeoutMillis * timeoutFactor + transferMillis * this.#slowdown;
       const began = clock.monotonicMillis();
       const result = await this.#http.send({ method, url, headers, body, timeoutMillis }, read);
       if (isServiceFailure(result)) {

@@ -22,7 +22,7 @@ export function hostTags({ hostName, bootId = "" }: Machine): readonly string[] 
 /**
  * Returns a key for the host of each server of one cluster. The boot ID comes first, because each
  * container has its own host name, and cloned machines often share one. If it tells no servers
- * apart, the names decide. A server that advertises neither counts as a host of its own.
+ * apart, the names decide. A server that advertises neither counts as a separate host.
  */
 export function hostsOf(servers: readonly TaggedServer[]): ReadonlyMap<PeerId, string> {
   const tagOf = ({ tags }: TaggedServer, prefix: string): string | undefined =>

@@ -4,7 +4,7 @@ import { utf8Length, writeText } from "../../base/text.ts";
 import { maxChunkBytes } from "../../wasm/ingress.ts";
 
 /**
- * A larger frame gets a buffer of its own, because the fabric ingests it in parts and may keep a
+ * A larger frame gets a separate buffer, because the fabric ingests it in parts and may keep a
  * view of the rest.
  */
 const sharedBytes: number = maxChunkBytes;
