@@ -32,6 +32,7 @@ type topology func(*rig) (from, to string, with nats.Option)
 func single(config string) topology {
 	return func(r *rig) (string, string, nats.Option) {
 		url := r.start(config)
+		r.login = []nats.Option{nats.UserInfo("a", "a")}
 		return "a:a@" + url, "b:b@" + url, nil
 	}
 }
@@ -78,12 +79,14 @@ var topologies = map[string]topology{
 	"tls": func(r *rig) (string, string, nats.Option) {
 		block, trust := r.certificate()
 		url := r.start(block)
+		r.login = []nats.Option{trust}
 		return url, url, trust
 	},
 	"nkey": func(r *rig) (string, string, nats.Option) {
 		user := must(nkeys.CreateUser())
 		url := r.start(fmt.Sprintf("authorization { users: [{nkey: %s}] }", must(user.PublicKey())))
-		return url, url, nats.Nkey(must(user.PublicKey()), user.Sign)
+		r.login = []nats.Option{nats.Nkey(must(user.PublicKey()), user.Sign)}
+		return url, url, r.login[0]
 	},
 	"callout-xkey": func(r *rig) (string, string, nats.Option) {
 		issuer, curve := must(nkeys.CreateAccount()), must(nkeys.CreateCurveKeys())
@@ -98,6 +101,7 @@ var topologies = map[string]topology{
 			m.Respond(must(curve.Seal([]byte(must(response.Encode(issuer))), key)))
 		}))
 		check(service.Flush())
+		r.login = []nats.Option{nats.UserInfo("a", "a")}
 		return "b:b@" + url, "b:b@" + url, nil
 	},
 	"jwt": func(r *rig) (string, string, nats.Option) {
@@ -105,7 +109,8 @@ var topologies = map[string]topology{
 		id := must(account.PublicKey())
 		url := r.start(fmt.Sprintf("operator: %q\nresolver: MEMORY\nresolver_preload { %s: %q }",
 			must(jwt.NewOperatorClaims(must(operator.PublicKey())).Encode(operator)), id, must(jwt.NewAccountClaims(id).Encode(operator))))
-		return url, url, nats.UserJWTAndSeed(must(jwt.NewUserClaims(must(user.PublicKey())).Encode(account)), string(must(user.Seed())))
+		r.login = []nats.Option{nats.UserJWTAndSeed(must(jwt.NewUserClaims(must(user.PublicKey())).Encode(account)), string(must(user.Seed())))}
+		return url, url, r.login[0]
 	},
 }
 
@@ -207,7 +212,7 @@ func coreRows() {
 				must(r.dial(url).Subscribe(fmt.Sprintf("s.%d", i), func(*nats.Msg) {}))
 			}
 			return func(int) {
-				expect(strings.Contains(strings.ReplaceAll(r.monitor("/"+endpoint[0]+endpoint[1]), " ", ""), `connections":300`), true)
+				expect(strings.Contains(strings.ReplaceAll(r.monitor("/"+endpoint[0]+endpoint[1]), " ", ""), fmt.Sprint(`connections":`, 300+r.bystanders)), true)
 			}
 		})
 	}

@@ -29,8 +29,8 @@ type row struct {
 }
 type step func(i int)
 
-// cost is in microseconds per operation.
-type cost struct{ cold, cpu, jit, wall, mib float64 }
+// cost is in microseconds per operation, apart from the peak memory and the longest pause.
+type cost struct{ cold, cpu, jit, wall, peakMiB, pauseMillis float64 }
 type pair struct{ a, b cost }
 
 var (
@@ -48,6 +48,13 @@ var (
 	terminates = flag.Bool("term", false, "stop servers with SIGTERM, so that a profiler can write its output")
 	options    = [2]*string{flag.String("js-a", "", "further settings for the first server's jetstream block"), flag.String("js-b", "", "further settings for the second server's jetstream block")}
 )
+
+// bothSizes lets define add its rows twice: at a usual size, and with the suffix "-x10" at ten
+// times that.
+func bothSizes(define func(suffix string, times int)) {
+	define("", 1)
+	define("-x10", 10)
+}
 
 func must[T any](v T, err error) T { check(err); return v }
 func check(err error) {
@@ -103,7 +110,7 @@ func inParallel(count, concurrency int, do step) {
 
 // measure calls awaitOthers once, before the warm rounds.
 func (w row) measure(side int, awaitOthers func()) cost {
-	r := &rig{side: side, total: w.steps * (1 + *warmUp + *rounds)}
+	r := &rig{side: side, total: w.steps * (2 + *warmUp + *rounds)}
 	defer r.close()
 	defer func() {
 		if p := recover(); p != nil {
@@ -127,11 +134,14 @@ func (w row) measure(side int, awaitOthers func()) cost {
 		}
 		return
 	}
+	r.servers.ResetPeaks()
 	cold := run(1)
 	run(*warmUp)
 	awaitOthers()
 	c := run(*rounds)
-	c.cold, c.mib = cold.cpu, r.mib()
+	// The PINGs cost CPU time, so they get a round of their own.
+	c.pauseMillis = r.longestPause(func() { run(1) }).Seconds() * 1000
+	c.cold, c.peakMiB = cold.cpu, r.peakMiB()
 	r.keep()
 	return c
 }
@@ -161,7 +171,7 @@ func (w row) measurePair() pair {
 func (w row) compare() (passed bool) {
 	defer func() {
 		if p := recover(); p != nil {
-			fmt.Printf("%-24s FAILED on %v\n", w.name, p)
+			fmt.Printf("%-32s FAILED on %v\n", w.name, p)
 		}
 	}()
 	pairs := make([]pair, *runs)
@@ -178,16 +188,19 @@ func (w row) compare() (passed bool) {
 	if !passed {
 		warning = " ABOVE"
 	}
-	fmt.Printf("%-24s %9.1f %9.1f %6.2f %6.2f %6.2f %9.1f %9.1f %6.2f %5.0f %5.0f %5s%s\n", w.name, a.cpu, b.cpu, a.cpu/b.cpu, (a.cpu-a.jit)/(b.cpu-b.jit),
-		a.cold/b.cold, a.wall, b.wall, a.wall/b.wall, a.mib, b.mib, words("/proc/loadavg")[0], warning)
+	fmt.Printf("%-32s %9.1f %9.1f %6.2f %6.2f %6.2f %9.1f %9.1f %6.2f %5.0f %5.0f %7.0f %7.0f %5s%s\n", w.name, a.cpu, b.cpu, a.cpu/b.cpu, (a.cpu-a.jit)/(b.cpu-b.jit),
+		a.cold/b.cold, a.wall, b.wall, a.wall/b.wall, a.peakMiB, b.peakMiB, a.pauseMillis, b.pauseMillis, words("/proc/loadavg")[0], warning)
 	return
 }
 
 func main() {
 	flag.Parse()
-	coreRows()
-	streamRows()
-	lightRows()
+	for _, addRows := range []func(){
+		coreRows, accountRows, streamRows, removalRows, searchRows, monitoringRows, mqttRows, httpRows,
+		backupRows, lightRows,
+	} {
+		addRows()
+	}
 	wanted := regexp.MustCompile("^(" + strings.ReplaceAll(*only, ",", "|") + ")$")
 	rows = slices.DeleteFunc(rows, func(w row) bool { return !wanted.MatchString(w.name) })
 	if *list {
@@ -200,7 +213,7 @@ func main() {
 		fmt.Println("usage: costs [FLAGS] SERVER-A [SERVER-B], with at least one row; see -help and -list")
 		os.Exit(2)
 	}
-	fmt.Printf("%-24s %9s %9s %6s %6s %6s %9s %9s %6s %5s %5s %5s\n", "us per operation", "CPU A", "CPU B", "warm", "no JIT", "cold", "wall A", "wall B", "wall", "MiB A", "MiB B", "load")
+	fmt.Printf("%-32s %9s %9s %6s %6s %6s %9s %9s %6s %5s %5s %7s %7s %5s\n", "us per operation", "CPU A", "CPU B", "warm", "no JIT", "cold", "wall A", "wall B", "wall", "MiB A", "MiB B", "pause A", "pause B", "load")
 	code := 0
 	scratch = must(os.MkdirTemp("", "costs"))
 	for _, w := range rows {

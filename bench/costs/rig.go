@@ -28,14 +28,16 @@ import (
 
 // A rig is the servers and connections of one row on one executable.
 type rig struct {
-	side     int    // It is 0 for the first executable and 1 for the second.
-	reuseKey string // Rows with the same key can share servers. It is empty without JetStream.
-	total    int    // This is the number of steps in all rounds.
-	meta     int    // This is the index of the meta leader in servers.
-	servers  launcher.Cluster
-	conns    []*nats.Conn
-	nc       *nats.Conn
-	js       jetstream.JetStream
+	side       int    // It is 0 for the first executable and 1 for the second.
+	reuseKey   string // Rows with the same key can share servers. It is empty without JetStream.
+	total      int    // This is the number of steps in all rounds.
+	meta       int    // This is the index of the meta leader in servers.
+	servers    launcher.Cluster
+	conns      []*nats.Conn
+	nc         *nats.Conn
+	js         jetstream.JetStream
+	login      []nats.Option // A bystander connects with these options.
+	bystanders int           // This many bystanders are connected now, which monitoring counts.
 }
 
 // In a cluster, each role has its own server. Otherwise elections would decide how many servers an
@@ -179,9 +181,9 @@ func (r *rig) compilers() map[string]float64 {
 	return used
 }
 
-func (r *rig) mib() (sum float64) {
+func (r *rig) peakMiB() (sum float64) {
 	for _, s := range r.servers {
-		sum += float64(s.StatusMiB("VmRSS"))
+		sum += float64(s.PeakMiB())
 	}
 	return
 }

@@ -213,6 +213,16 @@ func (s *Server) StatusMiB(field string) int { return s.procNumber("status", fie
 // PeakMiB is the most memory that any process of this server has had.
 func (s *Server) PeakMiB() int { return max(s.pastPeakMiB, s.StatusMiB("VmHWM")) }
 
+// ResetPeaks lets PeakMiB begin again at the memory that each server has now.
+func (c Cluster) ResetPeaks() {
+	const resetsPeakRSS = "5"
+	for _, s := range c {
+		if s.pastPeakMiB = 0; s.Process != nil {
+			os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", s.Process.Pid), []byte(resetsPeakRSS), 0)
+		}
+	}
+}
+
 // RunQueueDelay is the total time for which the main thread was ready to run but had no CPU.
 func (s *Server) RunQueueDelay() time.Duration {
 	return time.Duration(s.procNumber("schedstat", " ", 0))

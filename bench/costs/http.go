@@ -1,0 +1,6 @@
+// This file defines the rows for the HTTP gateway.
+
+package main
+
+func httpRows() {
+}

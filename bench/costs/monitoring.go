@@ -1,0 +1,6 @@
+// This file defines the rows for monitoring endpoints and system requests.
+
+package main
+
+func monitoringRows() {
+}

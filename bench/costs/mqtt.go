@@ -1,0 +1,6 @@
+// This file defines the rows for MQTT.
+
+package main
+
+func mqttRows() {
+}

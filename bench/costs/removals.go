@@ -1,0 +1,6 @@
+// This file defines the rows for purges, expiry and schedules.
+
+package main
+
+func removalRows() {
+}

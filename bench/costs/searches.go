@@ -1,0 +1,6 @@
+// This file defines the rows for searches in large streams and buckets.
+
+package main
+
+func searchRows() {
+}
