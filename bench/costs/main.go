@@ -7,6 +7,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -109,11 +110,14 @@ func inParallel(count, concurrency int, do step) {
 }
 
 // measure calls awaitOthers once, before the warm rounds.
-func (w row) measure(side int, awaitOthers func()) cost {
+func (w row) measure(side int, awaitOthers func()) (c cost) {
 	r := &rig{side: side, total: w.steps * (2 + *warmUp + *rounds)}
 	defer r.close()
 	defer func() {
-		if p := recover(); p != nil {
+		if p := recover(); p == errLacksFeature {
+			none := math.NaN()
+			c = cost{none, none, none, none, none, none}
+		} else if p != nil {
 			for _, s := range r.servers {
 				log, _ := os.ReadFile(s.LogPath())
 				fmt.Fprintf(os.Stderr, "%s\n", log[max(0, len(log)-1500):])
@@ -138,7 +142,7 @@ func (w row) measure(side int, awaitOthers func()) cost {
 	cold := run(1)
 	run(*warmUp)
 	awaitOthers()
-	c := run(*rounds)
+	c = run(*rounds)
 	// The PINGs cost CPU time, so they get a round of their own.
 	c.pauseMillis = r.longestPause(func() { run(1) }).Seconds() * 1000
 	c.cold, c.peakMiB = cold.cpu, r.peakMiB()
@@ -183,13 +187,14 @@ func (w row) compare() (passed bool) {
 		return cmp.Or(cmp.Compare(x.a.cpu/x.b.cpu, y.a.cpu/y.b.cpu), cmp.Compare(x.a.cpu, y.a.cpu))
 	})
 	a, b := pairs[*runs/2].a, pairs[*runs/2].b
-	passed = *maxRatio == 0 || a.cpu/b.cpu <= *maxRatio
+	passed = *maxRatio == 0 || math.IsNaN(a.cpu/b.cpu) || a.cpu/b.cpu <= *maxRatio
 	warning := ""
 	if !passed {
 		warning = " ABOVE"
 	}
-	fmt.Printf("%-32s %9.1f %9.1f %6.2f %6.2f %6.2f %9.1f %9.1f %6.2f %5.0f %5.0f %7.0f %7.0f %5s%s\n", w.name, a.cpu, b.cpu, a.cpu/b.cpu, (a.cpu-a.jit)/(b.cpu-b.jit),
+	line := fmt.Sprintf("%-32s %9.1f %9.1f %6.2f %6.2f %6.2f %9.1f %9.1f %6.2f %5.0f %5.0f %7.0f %7.0f %5s%s\n", w.name, a.cpu, b.cpu, a.cpu/b.cpu, (a.cpu-a.jit)/(b.cpu-b.jit),
 		a.cold/b.cold, a.wall, b.wall, a.wall/b.wall, a.peakMiB, b.peakMiB, a.pauseMillis, b.pauseMillis, words("/proc/loadavg")[0], warning)
+	fmt.Print(strings.ReplaceAll(line, "NaN", "  -"))
 	return
 }
 

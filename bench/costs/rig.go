@@ -9,10 +9,12 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"flag"
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -72,6 +74,23 @@ func (r *rig) assignRoles() {
 
 // kept maps a reuseKey to servers that no row is using.
 var kept sync.Map
+
+// errLacksFeature ends a row on an executable without its feature. That is not a failure.
+var errLacksFeature = errors.New("the server lacks the feature")
+
+// midgeMajor is the executable's major version, or 0 if it is not Midge.
+func (r *rig) midgeMajor() (major int) {
+	_, version, _ := strings.Cut(string(must(exec.Command(flag.Arg(r.side), "-v").Output())), "(midge ")
+	fmt.Sscanf(version, "%d.", &major)
+	return major
+}
+
+// needs skips the row on nats-server, and on a Midge before this major version.
+func (r *rig) needs(midgeMajor int) {
+	if r.midgeMajor() < midgeMajor {
+		panic(errLacksFeature)
+	}
+}
 
 // launch starts servers, waits until they are healthy, and returns the address of the first.
 func (r *rig) launch(size int, start func(i int, s *launcher.Server) error) string {
