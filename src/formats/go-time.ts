@@ -31,33 +31,36 @@ export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
 export const minTimeNanos: bigint = -62_167_219_200_000_000_000n;
 export const maxTimeNanos: bigint = 253_402_300_799_999_999_999n;
 
-/**
- * The time that was formatted last. Those in one response are often in the same minute, whose text
- * is then kept.
- */
-const lastTime = { minutes: Number.NaN, bytes: new Uint8Array(48), secondsAt: 0 };
+const secondsPerDay = 86_400;
+const maxCachedDays = 4096;
+/** The dates of recent results, by days since 1970. A list has many times, on few days. */
+const dates: Map<number, Uint8Array> = new Map();
+const timeBytes: Uint8Array = utf8Bytes("0000-00-00T00:00:00.000000000Z");
+const [hoursAt, minutesAt, secondsAt, pointAt] = [11, 14, 17, 19];
 const [point, zero, utcZone] = [0x2e, 0x30, 0x5a];
 
-/** Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. */
-export function goTime(nanos: bigint): string {
+/**
+ * Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. A time
+ * that RFC 3339 cannot express, such as a JWT's distant expiry, becomes the nearest that it can.
+ */
+export function goTime(anyNanos: bigint): string {
+  const nanos =
+    anyNanos < minTimeNanos ? minTimeNanos : anyNanos > maxTimeNanos ? maxTimeNanos : anyNanos;
   let seconds = Number(nanos / bigNanosPerSecond);
   let fraction = Number(nanos % bigNanosPerSecond);
   if (fraction < 0) {
     seconds -= 1;
     fraction += 1_000_000_000;
   }
-  const minutes = Math.floor(seconds / 60);
-  const { bytes } = lastTime;
-  if (minutes !== lastTime.minutes) {
-    const text = utf8Bytes(minuteText(minutes));
-    bytes.set(text);
-    lastTime.minutes = minutes;
-    lastTime.secondsAt = text.length;
-  }
+  const day = Math.floor(seconds / secondsPerDay);
+  const ofDay = seconds - day * secondsPerDay;
   // Joining strings would allocate each part, and the encoder of a response would have to flatten
   // the result.
-  const pointAt = lastTime.secondsAt + 2;
-  writeDigits(bytes, lastTime.secondsAt, 2, seconds - minutes * 60);
+  const bytes = timeBytes;
+  bytes.set(dates.get(day) ?? addDate(day));
+  writeDigits(bytes, hoursAt, 2, Math.floor(ofDay / 3600));
+  writeDigits(bytes, minutesAt, 2, Math.floor(ofDay / 60) % 60);
+  writeDigits(bytes, secondsAt, 2, ofDay % 60);
   bytes[pointAt] = point;
   writeDigits(bytes, pointAt + 1, 9, fraction);
   let end = fraction === 0 ? pointAt : pointAt + 10;
@@ -68,13 +71,14 @@ export function goTime(nanos: bigint): string {
   return textAt(bytes, 0, end + 1);
 }
 
-/** A time that RFC 3339 cannot express, such as a JWT's distant expiry, gets the nearest minute. */
-function minuteText(sinceEpoch: number): string {
-  const nanos = BigInt(sinceEpoch) * 60n * bigNanosPerSecond;
-  const instant = new Temporal.Instant(
-    nanos < minTimeNanos ? minTimeNanos : nanos > maxTimeNanos ? maxTimeNanos : nanos,
-  );
-  return instant.toString({ smallestUnit: "minute" }).replace("Z", ":");
+function addDate(day: number): Uint8Array {
+  if (dates.size >= maxCachedDays) {
+    dates.clear();
+  }
+  const instant = Temporal.Instant.fromEpochMilliseconds(day * secondsPerDay * 1000);
+  const date = utf8Bytes(instant.toString().slice(0, hoursAt));
+  dates.set(day, date);
+  return date;
 }
 
 /**
