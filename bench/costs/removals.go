@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// addBulk adds a row with one step in each round. nats-server keeps its default sync_interval in it,
-// because it would take minutes to sync each message.
+// addBulk adds a row with one step in each round. nats-server keeps its default sync_interval in
+// it, because it would take minutes to sync each message.
 func addBulk(name string, replicas, size int, prepare func(*rig) step) {
 	if size == 0 {
 		return

@@ -4,7 +4,6 @@
 import type { LoadCause, LoadClient, LoadSource, LoadStream } from "./load-cause.ts";
 
 export const loadWindowMillis = 10_000;
-const periodMillis = 1000;
 /**
  * A period lists this many clients, and as many streams. At the limit it forgets the cheaper half,
  * whose time still counts towards their accounts and kinds.
@@ -130,19 +129,16 @@ export class LoadHistory {
     return this.#current;
   }
 
-  /** Begins a new period if the current one is over, and returns whether it did. */
-  advance(nowMillis: number): boolean {
+  /** Begins a new period, and returns the one that has ended. */
+  advance(nowMillis: number): LoadPeriod {
     const ended = this.#current;
-    if (nowMillis - ended.startMillis < periodMillis) {
-      return false;
-    }
     this.#update(nowMillis);
     this.#cpuAtStartMillis += ended.cpuMillis;
     this.#current = new LoadPeriod(nowMillis);
     this.#ended = [...this.#ended, ended].filter(
       ({ endMillis }) => nowMillis - endMillis < loadWindowMillis,
     );
-    return true;
+    return ended;
   }
 
   window(nowMillis: number): LoadWindow {

@@ -5,6 +5,7 @@
 import { backgroundCause, type LoadCause, type LoadClient, type LoadStream } from "./load-cause.ts";
 import { LoadHistory, type LoadPeriod, type LoadWindow } from "./load-history.ts";
 
+const periodMillis = 1000;
 /**
  * Frequent spans are timed exactly while the period has clock reads left, and otherwise sampled. A
  * period begins with `initialReads`, and each measured span earns up to as many, so long spans are
@@ -16,6 +17,11 @@ const readsPerMilli = 4;
 const samplingFactor = 16;
 /** The part of a sample beyond this is a stall, which the other spans did not have. */
 const maxSampleMillis = 50;
+/**
+ * Recording a time costs more than measuring it. Without reads left, shorter times are therefore
+ * added up, and the span that completes this amount is charged with it.
+ */
+const pooledMillis = 1;
 const randomRange = 2 ** 32;
 
 export interface LoadClocks {
@@ -40,6 +46,11 @@ export class LoadSpan implements LoadCause {
   constructor(outer: LoadSpan | null) {
     this.outer = outer;
   }
+
+  addInner(): LoadSpan {
+    this.inner = new LoadSpan(this);
+    return this.inner;
+  }
 }
 
 export class LoadMeter {
@@ -48,12 +59,15 @@ export class LoadMeter {
   #current: LoadSpan = new LoadSpan(null);
   #running: { readonly clocks: LoadClocks; readonly history: LoadHistory } | null = null;
   #sinceMillis = 0;
+  #periodEndMillis = 0;
   #readsLeft = 0;
+  #poolMillis = 0;
   #random = 1;
 
   /** Until this call, the meter tracks causes but measures nothing. */
   start(clocks: LoadClocks): void {
     this.#sinceMillis = clocks.monotonicMillis();
+    this.#periodEndMillis = this.#sinceMillis + periodMillis;
     this.#readsLeft = initialReads;
     const history = new LoadHistory(this.#sinceMillis, () => clocks.threadCpuMillis());
     this.#running = { clocks, history };
@@ -72,6 +86,11 @@ export class LoadMeter {
   /** Like `cause`, but allocates nothing and must not be kept. */
   get current(): LoadCause {
     return this.#current;
+  }
+
+  /** Whether the running work is measured. */
+  get isTiming(): boolean {
+    return this.#current.weight > 0;
   }
 
   /** Opens a span that is always timed, for work that may be rare and long. */
@@ -94,7 +113,11 @@ export class LoadMeter {
 
   /** Also ends the nested spans that an exception has left open. */
   end(span: LoadSpan): void {
-    this.#switchTo(span.outer ?? span);
+    const outer = span.outer ?? span;
+    if (this.#current.weight + outer.weight > 0) {
+      this.#read();
+    }
+    this.#current = outer;
   }
 
   /** Runs the work in a span that is always timed. */
@@ -122,44 +145,61 @@ export class LoadMeter {
     weight: number,
   ): LoadSpan {
     const outer = this.#current;
-    outer.inner ??= new LoadSpan(outer);
-    const span = outer.inner;
+    const span = outer.inner ?? outer.addInner();
     span.kind = kind;
     span.client = client;
     span.stream = stream;
     span.weight = weight;
-    this.#switchTo(span);
-    return span;
-  }
-
-  #switchTo(next: LoadSpan): void {
-    if (this.#current.weight > 0 || next.weight > 0) {
+    if (weight + outer.weight > 0) {
       this.#read();
     }
-    this.#current = next;
+    this.#current = span;
+    return span;
   }
 
   /** Charges the time since the last read to the current span. */
   #read(): void {
-    if (this.#running === null) {
+    const running = this.#running;
+    if (running === null) {
       return;
     }
-    const { clocks, history } = this.#running;
-    const now = clocks.monotonicMillis();
+    const now = running.clocks.monotonicMillis();
+    const millis = now - this.#sinceMillis;
     const span = this.#current;
-    const period = history.current;
-    if (span.weight > 0) {
-      const millis = now - this.#sinceMillis;
-      this.#readsLeft += Math.min(millis * readsPerMilli, initialReads);
-      period.add(span, millis + (span.weight - 1) * Math.min(millis, maxSampleMillis), now);
-    }
+    const { weight } = span;
     this.#sinceMillis = now;
-    this.#readsLeft = Math.max(0, this.#readsLeft - 1);
-    if (history.advance(now)) {
-      this.#readsLeft = initialReads;
-      for (const listener of this.listeners) {
-        listener(period);
+    if (weight > 0) {
+      this.#readsLeft += Math.min(millis * readsPerMilli, initialReads);
+      const charged = this.#pool(millis + (weight - 1) * Math.min(millis, maxSampleMillis));
+      if (charged > 0) {
+        running.history.current.add(span, charged, now);
       }
+    }
+    this.#readsLeft = Math.max(0, this.#readsLeft - 1);
+    if (now >= this.#periodEndMillis) {
+      this.#advance(running.history, now);
+    }
+  }
+
+  /** Returns the time to charge now for a span of this length. */
+  #pool(millis: number): number {
+    if (this.#readsLeft >= 1 || millis >= pooledMillis) {
+      return millis;
+    }
+    this.#poolMillis += millis;
+    if (this.#poolMillis < pooledMillis) {
+      return 0;
+    }
+    this.#poolMillis -= pooledMillis;
+    return pooledMillis;
+  }
+
+  #advance(history: LoadHistory, nowMillis: number): void {
+    const ended = history.advance(nowMillis);
+    this.#periodEndMillis = nowMillis + periodMillis;
+    this.#readsLeft = initialReads;
+    for (const listener of this.listeners) {
+      listener(ended);
     }
   }
 

@@ -33,6 +33,8 @@ export interface LoadedConnection {
 export class ConnectionLoad implements LoadClient {
   readonly serverId: string;
   #connection: LoadedConnection;
+  /** Saves each chunk of input from inspecting the session. */
+  #hasLoggedIn = false;
 
   constructor(connection: LoadedConnection, serverId: string) {
     this.#connection = connection;
@@ -59,7 +61,8 @@ export class ConnectionLoad implements LoadClient {
 
   /** The kind of work that the connection's input begins as. */
   get inputKind(): string {
-    return this.#isLoggedIn ? loadKind.messaging : loadKind.logins;
+    this.#hasLoggedIn ||= this.#isLoggedIn;
+    return this.#hasLoggedIn ? loadKind.messaging : loadKind.logins;
   }
 
   /** A client is in the global account until it has logged in, but is not one of its users. */

@@ -221,8 +221,11 @@ export class FlushList implements WriteOrder {
 
   flushNow(): void {
     const fabric = this.#fabric;
+    const { isTimed } = this.#causes;
     for (let slot = fabric.takeTouched(); slot !== noSlot; slot = fabric.takeTouched()) {
-      this.#causes.beforeWrite();
+      if (isTimed) {
+        this.#causes.beforeWrite();
+      }
       if (this.#last.size === 0 || !this.#last.has(slot)) {
         this.#targetOf(slot)?.flushTouched();
       }

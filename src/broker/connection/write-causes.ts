@@ -5,16 +5,21 @@
 import type { LoadClient } from "../../base/load-cause.ts";
 import type { LoadMeter, LoadSpan } from "../../base/load-meter.ts";
 
+class WriteRange {
+  kind = "";
+  client: LoadClient | null = null;
+  /** The range ends before this position in the list. */
+  end = 0;
+  next: WriteRange | null = null;
+}
+
 export class WriteCauses {
   readonly #load: LoadMeter;
-  /** Only the first `#count` entries are in use. Each range ends before its entry in `#ends`. */
-  readonly #kinds: string[] = [];
-  readonly #clients: (LoadClient | null)[] = [];
-  readonly #ends: number[] = [];
-  #count = 0;
-  #listed = 0;
-  /** The state of a flush: the next range, the outboxes so far, and the open span. */
-  #next = 0;
+  /** An empty range. Those after it are reused, and in use up to `#last`. */
+  readonly #head: WriteRange = new WriteRange();
+  #last: WriteRange = this.#head;
+  /** The state of a flush: the current range, the outboxes so far, and the open span. */
+  #current: WriteRange = this.#head;
   #written = 0;
   #span: LoadSpan | null = null;
 
@@ -22,41 +27,48 @@ export class WriteCauses {
     this.#load = load;
   }
 
+  /** Whether a flush that begins now needs `beforeWrite`. */
+  get isTimed(): boolean {
+    return this.#load.isTiming;
+  }
+
   /** The running work has caused the writes since the last call, up to this length of the list. */
   note(touchedCount: number): void {
-    if (touchedCount > this.#listed) {
-      const { kind, client } = this.#load.current;
-      this.#kinds[this.#count] = kind;
-      this.#clients[this.#count] = client;
-      this.#ends[this.#count++] = touchedCount;
+    const last = this.#last;
+    if (touchedCount > last.end) {
+      last.next ??= new WriteRange();
+      const range = last.next;
+      const cause = this.#load.current;
+      range.kind = cause.kind;
+      range.client = cause.client;
+      range.end = touchedCount;
+      this.#last = range;
     }
-    this.#listed = touchedCount;
   }
 
   /**
    * Call it before each outbox of a flush. Those after the last range are charged to its caller.
    */
   beforeWrite(): void {
-    const next = this.#next;
-    if (this.#written++ !== (next === 0 ? 0 : this.#ends[next - 1]) || next > this.#count) {
+    const current = this.#current;
+    if (this.#written++ !== current.end) {
       return;
     }
     this.#endSpan();
-    this.#next++;
-    if (next < this.#count) {
-      this.#span = this.#load.nest(this.#kinds[next] ?? "", this.#clients[next] ?? null, null);
+    const next = current === this.#last ? null : current.next;
+    if (next !== null) {
+      this.#current = next;
+      this.#span = this.#load.nest(next.kind, next.client, null);
     }
   }
 
   afterFlush(): void {
-    this.#endSpan();
-    for (let at = 0; at < this.#count; at++) {
-      this.#clients[at] = null;
+    this.#last = this.#head;
+    if (this.#written > 0) {
+      this.#endSpan();
+      this.#current = this.#head;
+      this.#written = 0;
     }
-    this.#count = 0;
-    this.#listed = 0;
-    this.#next = 0;
-    this.#written = 0;
   }
 
   #endSpan(): void {

@@ -171,7 +171,7 @@ export class ApiRouter {
       return;
     }
     const { load } = this.#context.timers.scheduler;
-    const span = load.nest(route.kind, load.cause.client, null);
+    const span = load.nest(route.kind, load.current.client, null);
     const isClientWanted =
       this.#dispatch !== null ||
       route.isAnnounced ||
@@ -300,7 +300,7 @@ export class ApiRouter {
     execution: Execution,
   ): void {
     const { serverId, timers } = this.#context;
-    const sender = timers.scheduler.load.cause.client;
+    const sender = timers.scheduler.load.current.client;
     this.#withAccount(
       name,
       (account) => {

@@ -27,8 +27,10 @@ function streamOf({ serverId, account, stream: name }: CausedRequest): LoadStrea
   if (name === "") {
     return null;
   }
-  const key = `${serverId} ${account.name} ${name}`;
-  return account.stream(name)?.access.load ?? { serverId, account: account.name, name, key };
+  const local = account.stream(name)?.access.load;
+  return (
+    local ?? { serverId, account: account.name, name, key: `${serverId} ${account.name} ${name}` }
+  );
 }
 
 function relayedClient(serverId: string, info: ClientInfo): LoadClient {

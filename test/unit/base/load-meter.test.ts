@@ -131,19 +131,42 @@ test("a rare long request among sampled spans is measured exactly", () => {
   expect(rig.shares("kinds")["request"]).toBeCloseTo(0.04, 9);
 });
 
+test("short requests that are always timed are recorded rarely, and their shares stay right", () => {
+  const rig = new Rig();
+  const clients = Array.from({ length: 1000 }, (_, number) => clientNamed(`c${number}`));
+  const request = (kind: string, client: LoadClient | null, millis: number): void =>
+    rig.meter.charge({ kind, client, stream: null }, () => {
+      rig.now += millis;
+    });
+  for (const client of clients) {
+    request("cheap", client, 0.011);
+  }
+  expect(Object.keys(rig.shares("clients")).length).toBeLessThan(50);
+  rig.now += 10_000;
+  for (let round = 0; round < 100_000; round++) {
+    request("cheap", null, 0.0113);
+    request("costly", null, 0.0339);
+  }
+  const { cheap = 0, costly = 0 } = rig.shares("kinds");
+  expect(cheap).toBeWithin(0.11, 0.116);
+  expect(costly).toBeWithin(0.33, 0.348);
+});
+
 test("among 100,000 clients, a bounded number is kept, and the costliest is one of them", () => {
   const rig = new Rig();
   const costly = { kind: "messaging", client: clientNamed("costly"), stream: null };
+  // Shorter spans would not each be recorded.
+  const cheapMillis = 0.4;
   for (let number = 0; number < 100_000; number++) {
-    const isCostly = number > 50_000 && number % 1000 === 0;
+    const isCostly = number > 90_000 && number % 100 === 0;
     rig.meter.charge(isCostly ? costly : { ...costly, client: clientNamed(`c${number}`) }, () => {
-      rig.now += isCostly ? 1 : 0.005;
+      rig.now += isCostly ? 1 : cheapMillis;
     });
   }
-  const shares = rig.shares("clients");
-  expect(Object.keys(shares).length).toBeLessThanOrEqual(maxSourcesPerPeriod);
-  expect(shares["costly"]).toBeCloseTo(0.0049, 9);
-  expect(rig.shares("kinds")["messaging"]).toBeCloseTo(rig.now / 10_000, 9);
+  const counts = rig.meter.window().parts.map(({ period }) => [...period.clients.entries].length);
+  expect(Math.max(...counts)).toBeWithin(maxSourcesPerPeriod / 2, maxSourcesPerPeriod + 1);
+  expect(rig.shares("clients")["costly"]).toBeCloseTo(0.0099, 4);
+  expect(rig.shares("kinds")["messaging"]).toBeCloseTo(1, 3);
 });
 
 test("an exception does not leave its span open", () => {
