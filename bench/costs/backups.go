@@ -2,5 +2,111 @@
 
 package main
 
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// apiReply sends a JetStream API request that must succeed.
+func (r *rig) apiReply(subject string, request []byte) []byte {
+	reply := must(r.nc.Request(subject, request, time.Minute)).Data
+	if strings.Contains(string(reply), `"error"`) {
+		panic(string(reply))
+	}
+	return reply
+}
+
+// restoreSnapshot restores a snapshot of small messages through the API, as the nats CLI does.
+func restoreSnapshot(messages int) func(*rig) step {
+	return func(r *rig) step {
+		r.stream(config{}, 0)
+		r.fill(messages, 32, subject)
+		got := make(chan *nats.Msg, 1024)
+		sub := must(r.nc.ChanSubscribe(nats.NewInbox(), got))
+		var request struct {
+			Config json.RawMessage `json:"config"`
+			State  json.RawMessage `json:"state"`
+		}
+		check(json.Unmarshal(r.apiReply("$JS.API.STREAM.SNAPSHOT.s", fmt.Appendf(nil, `{"deliver_subject":%q}`, sub.Subject)), &request))
+		var chunks [][]byte
+		for m := receive(got); len(m.Data) > 0; m = receive(got) {
+			chunks = append(chunks, m.Data)
+			m.Respond(nil)
+		}
+		return func(int) {
+			check(r.js.DeleteStream(ctx, "s"))
+			var upload struct {
+				Subject string `json:"deliver_subject"`
+			}
+			check(json.Unmarshal(r.apiReply("$JS.API.STREAM.RESTORE.s", must(json.Marshal(request))), &upload))
+			for _, chunk := range append(chunks, nil) {
+				r.apiReply(upload.Subject, chunk)
+			}
+			r.expectMessages("s", messages)
+		}
+	}
+}
+
+func (r *rig) expectMessages(stream string, count int) {
+	expect(must(r.js.Stream(ctx, stream)).CachedInfo().State.Msgs, uint64(count))
+}
+
 func backupRows() {
+	bothSizes(func(suffix string, times int) {
+		messages := 20000 * times
+		addJetStream("restore-snapshot"+suffix, 1, 0, messages, 1, restoreSnapshot(messages))
+		// prepare gets the backup directory.
+		backup := func(name string, r3, size int, prepare func(r *rig, directory string) step) {
+			addJetStream("backup-"+name+suffix, 1, r3, size, 1, func(r *rig) step {
+				r.needs(2)
+				return prepare(r, filepath.Join(r.directory(), "backups"))
+			})
+		}
+		backup("first", 0, messages, func(r *rig, directory string) step {
+			r.stream(config{}, messages)
+			return func(i int) { r.command("backup", "create", fmt.Sprint(directory, i)) }
+		})
+		// The stream grows by 1 % between two points.
+		backup("next", 1, 1, func(r *rig, directory string) step {
+			r.stream(config{}, messages)
+			r.command("backup", "create", directory)
+			return func(int) { r.fill(messages/100, 256, subject); r.command("backup", "create", directory) }
+		})
+		backup("idle-streams", 0, 50*times, func(r *rig, directory string) step {
+			r.manyStreams(50 * times)
+			r.command("backup", "create", directory)
+			return func(int) { r.command("backup", "create", directory) }
+		})
+		backup("verify", 0, messages, func(r *rig, directory string) step {
+			r.stream(config{}, messages)
+			r.command("backup", "create", directory)
+			return func(int) { r.command("backup", "verify", directory) }
+		})
+		backup("restore", 0, messages, func(r *rig, directory string) step {
+			r.stream(config{}, messages)
+			r.command("backup", "create", directory)
+			return func(int) {
+				check(r.js.DeleteStream(ctx, "s"))
+				r.command("backup", "restore", directory)
+				r.expectMessages("s", messages)
+			}
+		})
+		// One key in 100 has changed.
+		keys := messages / 10
+		backup("rollback", 0, keys, func(r *rig, directory string) step {
+			kv := r.bucket(jetstream.KeyValueConfig{}, keys, keys)
+			r.command("backup", "create", directory)
+			return func(int) {
+				r.fill(keys/100, 16, func(i int) string { return fmt.Sprintf("$KV.b.k.%d", i*100) })
+				r.command("backup", "rollback", directory, "b", "--at", "0s")
+				expect(len(must(kv.Get(ctx, "k.100")).Value()), 256)
+			}
+		})
+	})
 }

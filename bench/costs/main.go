@@ -202,7 +202,7 @@ func main() {
 	flag.Parse()
 	for _, addRows := range []func(){
 		coreRows, accountRows, streamRows, removalRows, searchRows, monitoringRows, mqttRows, httpRows,
-		backupRows, lightRows,
+		backupRows, tierRows, commandRows, oidcRows, lightRows,
 	} {
 		addRows()
 	}

@@ -40,6 +40,8 @@ type rig struct {
 	js         jetstream.JetStream
 	login      []nats.Option // A bystander connects with these options.
 	bystanders int           // This many bystanders are connected now, which monitoring counts.
+	commandCPU time.Duration
+	cleanUps   []func() // They run after the servers have stopped.
 }
 
 // In a cluster, each role has its own server. Otherwise elections would decide how many servers an
@@ -168,6 +170,9 @@ func (r *rig) close() {
 		nc.Close()
 	}
 	remove(r.servers)
+	for _, cleanUp := range slices.Backward(r.cleanUps) {
+		cleanUp()
+	}
 }
 
 func remove(servers launcher.Cluster) {
@@ -185,7 +190,29 @@ func words(path string) []string {
 	return strings.Fields(string(text) + " 0 0")
 }
 
-func (r *rig) cpuNanos() float64 { return r.servers.CPUSeconds() * 1e9 }
+func (r *rig) cpuNanos() float64 { return r.servers.CPUSeconds()*1e9 + float64(r.commandCPU) }
+
+// command runs one of the executable's commands as a client, and returns its output. Its CPU time
+// counts towards the row. Steps must not call it concurrently.
+func (r *rig) command(words ...string) string {
+	command := exec.Command(flag.Arg(r.side), words...)
+	command.Env = append(os.Environ(), "NATS_URL="+r.serverWith(clientServer).Address)
+	var messages strings.Builder
+	command.Stderr = &messages
+	output, err := command.Output()
+	if err != nil {
+		panic(fmt.Sprintf("%v: %v: %s%s", words, err, output, &messages))
+	}
+	r.commandCPU += command.ProcessState.UserTime() + command.ProcessState.SystemTime()
+	return string(output)
+}
+
+// directory returns a new directory, which is deleted with the rig.
+func (r *rig) directory() string {
+	path := must(os.MkdirTemp(scratch, "row"))
+	r.cleanUps = append(r.cleanUps, func() { os.RemoveAll(path) })
+	return path
+}
 
 // compilers returns the CPU nanoseconds of each running JIT compiler thread.
 func (r *rig) compilers() map[string]float64 {
