@@ -46,6 +46,12 @@ const maxHops = 256;
 /** Bounds the scan that precedes a walk, which may well succeed after a longer gap. */
 const maxWalkDelay = 16_384;
 
+/** Matches that are closer together than this are found about as quickly without a list. */
+const minListedGap = 2 * linkCost;
+/** A reader's matches are listed once it has scanned this many records between them. */
+const listingDelay = maxStepCost;
+const alreadyListed = -1;
+
 /** No message after `found` and up to `upTo` matches, unless a lost one has been restored since. */
 interface LastMatch {
   readonly upTo: number;
@@ -65,8 +71,8 @@ export class MessageSearch implements IndexedStore, StoreSearch {
    * before another walk begins.
    */
   readonly #walkDelays: WeakMap<SubjectFilter, number> = new WeakMap();
-  /** The filters that have found a distant match, and whether their matches were listed since. */
-  readonly #sparseReaders: WeakMap<SubjectFilter, "distant" | "listed"> = new WeakMap();
+  /** For each reader's filter, the records that it has scanned in long gaps, or `alreadyListed`. */
+  readonly #scannedGaps: WeakMap<SubjectFilter, number> = new WeakMap();
   readonly #view: MessageView = new MessageView();
   #counter: MatchCounter | null = null;
   #runningCounts: RunningCounts | null = null;
@@ -85,7 +91,19 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   nextNearby(filter: SubjectFilter, from: number, view: MessageView = this.#view): number {
-    return this.#nearby(filter, from, none, view);
+    const before = this.cost;
+    const found = this.#nearby(filter, from, none, view);
+    const scanned = this.cost - before;
+    const isAfterGap = scanned > minListedGap && found !== 0 && found !== none;
+    // The caller's `seekNext` then lists the matches.
+    return isAfterGap && this.#noteGap(filter, scanned) >= listingDelay ? 0 : found;
+  }
+
+  #noteGap(filter: SubjectFilter, records: number): number {
+    const known = this.#scannedGaps.get(filter) ?? 0;
+    const total = known === alreadyListed ? known : known + records;
+    this.#scannedGaps.set(filter, total);
+    return total;
   }
 
   firstNearby(filter: SubjectFilter, from: number, view: MessageView = this.#view): number {
@@ -100,7 +118,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return Math.max(0, this.#scanForwards(filter, bound, none, 1, view));
   }
 
-  *cacheMatches(filter: SubjectFilter, upTo: number): Gradual<Disposable | null> {
+  *cacheMatches(filter: SubjectFilter, upTo: number, from = 1): Gradual<Disposable | null> {
     const { index } = this.#source;
     const { firstSequence, lastSequence } = index.state;
     if (filter.isAll || filter.literal !== null || this.#remoteAt(firstSequence) !== null) {
@@ -108,11 +126,12 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     }
     const { unobservedChanges } = index;
     const isCold = this.#coldTest(this.stepView);
-    const found = yield* sparseMatches(this.#source, filter, Math.min(upTo, lastSequence), isCold);
+    const end = Math.min(upTo, lastSequence);
+    const found = yield* sparseMatches(this.#source, filter, from, end, isCold);
     if (found === null || unobservedChanges !== index.unobservedChanges) {
       return null;
     }
-    this.#positions.learn(filter.key, 1, found);
+    this.#positions.learn(filter.key, from, found);
     return { [Symbol.dispose]: () => this.#positions.forget(filter.key, found) };
   }
 
@@ -124,8 +143,8 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   /**
-   * A reader that continues after a distant match probably wants them all, so they are listed once.
-   * The list covers the whole stream, which is wasted on a reader that has passed most of it.
+   * A reader that continues after a distant match, or after many shorter gaps, probably wants all
+   * further matches, so they are listed once.
    */
   *#seekOrList(
     filter: SubjectFilter,
@@ -133,24 +152,20 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     upTo: number,
     view: MessageView,
   ): Gradual<number> {
-    const { index } = this.#source;
-    if (
-      this.#sparseReaders.get(filter) === "distant" &&
-      this.#positions.next(filter.key, from) === 0 &&
-      index.countBetween(from, upTo) * 2 > index.state.messages
-    ) {
+    const isDue = (this.#scannedGaps.get(filter) ?? 0) >= listingDelay;
+    if (isDue && this.#positions.next(filter.key, from) === 0) {
       // A match nearby needs no list, as when the reader looks for the same message again.
-      const nearEnd = Math.min(upTo, from + firstStepCost - 1);
+      const nearEnd = Math.min(upTo, from + minListedGap - 1);
       const near = yield* this.#seekBetween(filter, from, nearEnd, view);
       if (near !== none) {
         return near;
       }
-      this.#sparseReaders.set(filter, "listed");
-      yield* this.cacheMatches(filter, upTo);
+      this.#scannedGaps.set(filter, alreadyListed);
+      yield* this.cacheMatches(filter, upTo, from);
     }
     const found = yield* this.#seekBetween(filter, from, upTo, view);
-    if (found !== none && found - from >= firstStepCost && !this.#sparseReaders.has(filter)) {
-      this.#sparseReaders.set(filter, "distant");
+    if (found !== none && found - from >= firstStepCost) {
+      this.#noteGap(filter, listingDelay);
     }
     return found;
   }

@@ -27,19 +27,20 @@ const messagesPerColdLink = 1024;
 const baseNodes = 32_768;
 
 /**
- * Returns the ascending sequences of the matches up to `upTo`, which must be stored already. Some
- * may have been removed meanwhile. Returns null if a scan would be cheaper, or if a chain of links
- * is broken.
+ * Returns the ascending sequences of the matches from `from` to `upTo`, which must be stored
+ * already. Some may have been removed meanwhile. Returns null if a scan would be cheaper, or if a
+ * chain of links is broken.
  */
 export function* sparseMatches(
   source: MessageSource,
   filter: SubjectFilter,
+  from: number,
   upTo: number,
   isCold: (sequence: number) => boolean,
 ): Gradual<Float64Array | null> {
   const { index } = source;
   const found = new SequenceSet();
-  const subjects = yield* sparseSubjects(index, filter, upTo, found);
+  const subjects = yield* sparseSubjects(index, filter, from, upTo, found);
   if (subjects === null) {
     return null;
   }
@@ -48,7 +49,7 @@ export function* sparseMatches(
   const add = (sequence: number): void => {
     cost += linkCost;
     visited++;
-    if (sequence <= upTo) {
+    if (sequence >= from && sequence <= upTo) {
       found.add(sequence);
     }
   };
@@ -96,17 +97,18 @@ function* listOf(set: SequenceSet): Gradual<Float64Array> {
 function* sparseSubjects(
   index: MessageIndex,
   filter: SubjectFilter,
+  from: number,
   upTo: number,
   found: SequenceSet,
 ): Gradual<string[] | null> {
-  const scanCost = index.countBetween(1, upTo);
-  const span = upTo - index.state.firstSequence;
+  const scanCost = index.countBetween(from, upTo);
+  const span = upTo - Math.max(from, index.state.firstSequence);
   let messagesLeft = Math.min(maxSparseMatches, scanCost / hopCost, span / linkCost);
   let linksLeft = Math.max(baseLinks, scanCost / messagesPerColdLink);
   let maxNodes = baseNodes;
   const subjects: string[] = [];
   const visit: BoundsVisit = (messages, first, last, subject) => {
-    if (first > upTo) {
+    if (first > upTo || last < from) {
       return true;
     }
     if (first === last) {

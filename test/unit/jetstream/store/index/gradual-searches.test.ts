@@ -296,14 +296,50 @@ test.each(["file", "memory"])(
   },
 );
 
-test("a reader near the end of a stream does not list the matches before it", () => {
-  const { search } = new Stage("memory", 5).store;
-  const cacheMatches = spyOn(search, "cacheMatches");
+test.each(["file", "memory"])(
+  "a reader whose matches in a %s store are all nearby stops scanning, wherever it starts",
+  (storage) => {
+    for (const start of [1, size / 2]) {
+      const stage = new Stage(storage, 6);
+      const { search } = stage.store;
+      for (let at = 1; at <= size; at++) {
+        stage.append(at % 100 === 0 ? `größe.${at % 300 === 0 ? "again" : at}` : "hot.0.x");
+      }
+      const filter = new SubjectFilter(["größe.*"]);
+      let cost = 0;
+      for (let [from, reads] = [size + start, 0]; from !== Infinity; reads++) {
+        const before = search.cost;
+        const found =
+          search.nextNearby(filter, from) ||
+          finish(search.seekNext(filter, from), 30, () => stage.append("größe.late"));
+        cost += search.cost - before;
+        expect(found).toBe(stage.firstMatch(/^größe\./, from));
+        if (reads % 16 === 0) {
+          stage.change();
+        }
+        from = found + 1;
+      }
+      expect(cost).toBeLessThan(size / 6);
+      // The list begins at the reader's position, and must not hide the matches before it.
+      const all = stage.matches(filter);
+      expect(all.map((at) => atOnce(search.seekPrevious(filter, at - 1)))).toEqual([
+        0,
+        ...all.slice(0, -1),
+      ]);
+      expect(atOnce(search.seekNext(filter, 1))).toBe(all[0] ?? 0);
+    }
+  },
+);
+
+test("a reader near the end of a stream does not follow the links of all earlier matches", () => {
+  const { store } = new Stage("memory", 5);
+  const backLink = spyOn(store as MemoryStore, "backLink");
   const filter = new SubjectFilter(["slow.*.x"]);
-  for (let from = size * 0.75; from !== Infinity; ) {
-    from = atOnce(search.seekNext(filter, from)) + 1;
+  const { search } = store;
+  for (let from = size * 0.9; from !== Infinity; ) {
+    from = (search.nextNearby(filter, from) || atOnce(search.seekNext(filter, from))) + 1;
   }
-  expect(cacheMatches).not.toHaveBeenCalled();
+  expect(backLink.mock.calls.length).toBeLessThan(size / 200);
 });
 
 test("long lists of matches evict the oldest ones", () => {
