@@ -353,6 +353,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog, Purgin
     segment.firstSequence = Math.min(segment.firstSequence, sequence);
     segment.lastSequence = Math.max(segment.lastSequence, sequence);
     this.list.forgetHint();
+    // A replica that had diverged has the head of another message under this sequence.
+    this.list.reader.heads.forgetBelow(Number.POSITIVE_INFINITY);
     this.compaction.restored(segment);
   }
 

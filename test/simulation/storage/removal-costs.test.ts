@@ -71,6 +71,18 @@ test("long messages are removed without reading them", async () => {
   expect(costs.reads).toBe(1);
 });
 
+test("a message that replaces a diverged one is not described by the former head", async () => {
+  const { store } = await filled(4);
+  store.integrity?.discard(2);
+  const bodyBytes = new Uint8Array(9);
+  const message = newMessage({ sequence: 2, subject: "other", bodyBytes, bodyLength: 9 });
+  expect(store.restore?.(message)).toBeTrue();
+  const view = new MessageView();
+  expect([store.describe(2, view), view.subject, view.bodyLength]).toEqual([true, "other", 9]);
+  expect(store.remove(2, false)).toBeTrue();
+  expect([store.subjectTotals("other"), store.subjectTotals("s.0")?.messages]).toEqual([null, 1]);
+});
+
 /** Appends and evicts until `kept` messages have been replaced, and returns the number of reads. */
 async function turnOver(
   { store, time, costs }: Filled,
