@@ -259,6 +259,8 @@ export class Delivery {
     const index = ledger.redelivery.queued > 0 ? ledger.redelivery.peek() : -1;
     let deliveries = 1;
     let consumerSequence = ledger.deliveredConsumer + 1;
+    // Sending a message can run another consumer's step, so this is set for each one.
+    view.needsBody = !core.config.headersOnly;
     if (index !== -1) {
       const { store } = core.deps.stream;
       const sequence = ledger.pending.sequence(index);

@@ -45,6 +45,8 @@ export class MessageView {
    * Set by such a read, together with `sequence`. A caller that uses it clears it before reading.
    */
   isCold = false;
+  /** If this is false, a read may leave the body out of `bytes`. It still sets `bodyLength`. */
+  needsBody = true;
 
   constructor(coldMode: ColdMode = "blocking") {
     this.coldMode = coldMode;

@@ -1,7 +1,7 @@
-// Keeps the heads of a log's records in memory, so that removing a message does not read it. Every
-// log keeps those of the long records that it writes. Once the removal of its oldest messages has
-// had to read, it keeps those of all new records. Older records, and those beyond the cache's
-// limit, are read in bulk just before their removal.
+// Keeps the heads of a log's records in memory, so that removing a message or listing its subject
+// does not read it. Every log keeps those of the long records that it writes. Once the removal of
+// its oldest messages has had to read, it keeps those of all new records. Older records, and those
+// beyond the cache's limit, are read in bulk just before their removal.
 
 import { blockBytes } from "../block/block.ts";
 import { readAheadBytes } from "../block/block-buffers.ts";
@@ -12,6 +12,8 @@ import { HeadPage, type RecordBytes, RecordHead } from "./head-page.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { Segment } from "./segment.ts";
 
+/** A longer record shares its block with no similar one, so reading it takes a read of its own. */
+const maxShortBytes = blockBytes / 2;
 /**
  * Short records fill at most this share of the cache. Otherwise a very long log would displace the
  * heads that it needs first.
@@ -45,7 +47,7 @@ export class RecordHeads {
 
   /** Called for each message record that is added to the log. */
   onWritten(block: RecordBytes, at: number, length: number): void {
-    if (length > blockBytes || (this.#read !== null && this.#written?.isFull !== true)) {
+    if (length > maxShortBytes || (this.#read !== null && this.#written?.isFull !== true)) {
       this.#written ??= new HeadPages(this.#deps.cache.heads);
       this.#written.add(added.read(block, at));
     }

@@ -74,7 +74,12 @@ export class RecordReader {
   read(sequence: number, into: MessageView, filter: SubjectFilter | undefined): boolean {
     const tier = this.tierOf(sequence);
     this.#awaited = null;
-    return tier === null ? this.readLocal(sequence, into) : tier.read(sequence, into, filter);
+    if (tier !== null) {
+      return tier.read(sequence, into, filter);
+    }
+    const isHeadEnough =
+      !into.needsBody && this.#fillFromHead(sequence, into) && into.headerLength === 0;
+    return isHeadEnough || this.readLocal(sequence, into);
   }
 
   readLocal(sequence: number, into: MessageView): boolean {
