@@ -4,13 +4,13 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
-import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
 import { EncodedJson, GradualValue } from "../../formats/gradual-json.ts";
-import { WalkPosition } from "../../subjects/subject-walk.ts";
+import { JsonCounts } from "../../formats/json-counts.ts";
+import { SubjectBytes, WalkPosition } from "../../subjects/subject-walk.ts";
 import { apiErrors } from "../api-error.ts";
 import { type Metadata, reportedMetadata, withoutReplyKeys } from "../asset-level.ts";
-import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import {
@@ -169,13 +169,16 @@ export function* countSubjects(
 ): Gradual<void> {
   const { store, name } = stream.access;
   const filter = new SubjectFilter([pattern]);
-  const parts: string[] = [];
-  let members: string[] = [];
+  const counts = new JsonCounts();
   let total = 0;
   const position = new WalkPosition();
-  const visit = (subject: string, { messages }: SubjectTotals): boolean => {
+  const visit = (messages: number, _first: number, _last: number, subject: { text: string }) => {
     if (total >= offset && total - offset < maxSubjectDetails) {
-      members.push(`${goJson(subject)}:${messages}`);
+      const isAdded =
+        subject instanceof SubjectBytes && counts.addPlain(subject.bytes, subject.length, messages);
+      if (!isAdded) {
+        counts.add(subject.text, messages);
+      }
     }
     total += 1;
     return true;
@@ -187,13 +190,10 @@ export function* countSubjects(
     const newNodes = oldNodes < 0 ? 2 * (store.index.addedSubjects - addedSubjects) : 0;
     addedSubjects = store.index.addedSubjects;
     oldNodes -= subjectBatchSize;
-    store.eachSubject(filter, visit, position.allow(subjectBatchSize + newNodes));
-    if (members.length > 0) {
-      parts.push(members.join());
-      members = [];
-    }
+    store.index.eachBounds(filter, position.allow(subjectBatchSize + newNodes), visit);
+    counts.flush();
     if (position.isComplete) {
-      const subjects = total > offset ? new EncodedJson(`{${parts.join()}}`) : undefined;
+      const subjects = total > offset ? new EncodedJson(counts.json) : undefined;
       onDone({ subjects, total });
       return;
     }

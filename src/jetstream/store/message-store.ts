@@ -152,6 +152,12 @@ export interface StoreIndex {
   countAtOnce(filter: SubjectFilter, from: number): number | null;
   /** Visits the last sequence of each matching subject, as far as the position allows. */
   eachLast(filter: SubjectFilter, position: WalkPosition, visit: (last: number) => void): void;
+  /** Like `eachSubject`, with bounds for the first and last sequence. It never reads a message. */
+  eachBounds(
+    filter: SubjectFilter,
+    position: WalkPosition,
+    visit: (messages: number, first: number, last: number, subject: { text: string }) => boolean,
+  ): void;
   /** Returns the number of messages on a literal subject. */
   messagesOf(subject: TextBytes): number;
   /** Returns a copy of the deleted sequences between the first and the last. */

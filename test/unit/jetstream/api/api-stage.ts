@@ -24,6 +24,7 @@ import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/c
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
 import { LocalCatalog } from "../../../../src/jetstream/control/local-catalog.ts";
 import { RemovalLog } from "../../../../src/jetstream/removal-log.ts";
+import type { BoundsVisit } from "../../../../src/jetstream/store/index/message-index.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { Scans } from "../../../../src/jetstream/stream/scans.ts";
@@ -134,18 +135,14 @@ export class StageStream implements ApiStream {
             gaps.add(9);
             return gaps;
           },
-        },
-        eachSubject: (
-          _filter: unknown,
-          visit: (subject: string, totals: { messages: number }) => boolean,
-          position: WalkPosition,
-        ) => {
-          const wanted = this.subjects.filter(([subject]) => subject > position.after);
-          for (const [subject, messages] of wanted.slice(0, position.nodesLeft)) {
-            visit(subject, { messages });
-            position.after = subject;
-          }
-          position.isComplete = wanted.length <= position.nodesLeft;
+          eachBounds: (_filter: unknown, position: WalkPosition, visit: BoundsVisit) => {
+            const wanted = this.subjects.filter(([subject]) => subject > position.after);
+            for (const [text, messages] of wanted.slice(0, position.nodesLeft)) {
+              visit(messages, 1, 1, { text });
+              position.after = text;
+            }
+            position.isComplete = wanted.length <= position.nodesLeft;
+          },
         },
       },
       removeMessage: (sequence: number, _erases: boolean, onDone: OnApiDone) => {
