@@ -1,8 +1,7 @@
 // Handles the requests that show, list, pause, reset, unpin and delete consumers.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { sorted } from "../../base/gradual-sort.ts";
-import { compareText } from "../../base/text.ts";
+import { NameOrder } from "../../base/name-order.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime, zeroTimeNanos } from "../../formats/go-time.ts";
@@ -35,6 +34,8 @@ const resetKind = shape("server.JSApiConsumerResetRequest", {
   seq: bits64,
   midge_created: timeNanos,
 });
+
+const consumerOrders: WeakMap<ApiStream, NameOrder> = new WeakMap();
 
 /** `CONSUMER.INFO.<stream>.<consumer>` */
 export function consumerInfo(call: ApiCall): void {
@@ -105,9 +106,10 @@ function replyWithPage(
 ): void {
   const { work } = call.context;
   function* answer(found: ApiStream, from: number): Gradual<void> {
-    const all = yield* sorted([...found.consumers()], (a, b) => compareText(a.name, b.name));
+    const all = [...found.consumers()];
     const offset = Math.min(Math.max(from, 0), all.length);
-    onPage(found, all.slice(offset), (fields) =>
+    const order = consumerOrders.getOrInsertComputed(found, () => new NameOrder());
+    onPage(found, yield* order.sort(all, offset), (fields) =>
       work.run("consumer list", call.answerGradually({ total: all.length, offset, ...fields })),
     );
   }
