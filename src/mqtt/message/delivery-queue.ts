@@ -46,8 +46,12 @@ export interface Delivery extends Terms {
   isReleased: boolean;
 }
 
-export function deliveryOf(message: Message, { qos, retain, ids, queue }: Terms): Delivery {
-  return { message, qos, retain, ids, queue, isReleased: false };
+export function deliveryOf(
+  message: Message,
+  { qos, retain, ids, queue }: Terms,
+  isReleased = false,
+): Delivery {
+  return { message, qos, retain, ids, queue, isReleased };
 }
 
 export function packetIdOf(number: number): number {

@@ -190,29 +190,49 @@ export interface Entry {
 export const formatCodec: Codec<1> = plain((stored) => stored === 1);
 const qos: Codec<Qos> = plain((stored) => stored === 0 || stored === 1 || stored === 2);
 
-export const messageCodec: Codec<Message> = record({
-  subject: text,
-  reply: text,
-  lines: text,
-  payload: bytes,
-  qos,
-  retain: flag,
-  expiresAtMillis: count,
-});
-export const termsCodec: Codec<Terms> = record({
-  qos,
-  retain: flag,
-  ids: listOf(count),
-  queue: text,
-});
+export const messageCodec: Codec<Message> = record(
+  {
+    subject: text,
+    reply: text,
+    lines: text,
+    payload: bytes,
+    qos,
+    retain: flag,
+    expiresAtMillis: count,
+  },
+  (input) => ({
+    subject: text.read(input),
+    reply: text.read(input),
+    lines: text.read(input),
+    payload: bytes.read(input),
+    qos: qos.read(input),
+    retain: flag.read(input),
+    expiresAtMillis: count.read(input),
+  }),
+);
+const ids = listOf(count);
+export const termsCodec: Codec<Terms> = record(
+  {
+    qos,
+    retain: flag,
+    ids,
+    queue: text,
+  },
+  (input) => ({
+    qos: qos.read(input),
+    retain: flag.read(input),
+    ids: ids.read(input),
+    queue: text.read(input),
+  }),
+);
 /**
  * The server publishes a stored will itself, so a forged entry must not be able to break a protocol
  * line with one.
  */
 const willMessageCodec: Codec<Message> = {
   write: messageCodec.write,
-  read: (stored) => {
-    const will = messageCodec.read(stored);
+  read: (input) => {
+    const will = messageCodec.read(input);
     if (!isPublishableWill(will)) {
       throw new TypeError("invalid will");
     }
@@ -226,29 +246,48 @@ export const willCodec: Codec<Will | null> = orNull(
 const session = count;
 const message = messageCodec;
 const turns = { served: listOf(text), passed: appended(listOf(text)) };
-const operationVariants: Codec<Operation> = variants({
-  attach: {
-    client: text,
-    connection: count,
-    cleanStart: flag,
-    expirySeconds: count,
-    will: willCodec,
-    user: appended(unicode),
-    login: appended(listOf(text)),
+const optionalText = appended(text);
+const operationVariants: Codec<Operation> = variants(
+  {
+    attach: {
+      client: text,
+      connection: count,
+      cleanStart: flag,
+      expirySeconds: count,
+      will: willCodec,
+      user: appended(unicode),
+      login: appended(listOf(text)),
+    },
+    detach: {
+      client: text,
+      connection: count,
+      expirySeconds: count,
+      unsent: count,
+      keepsWill: flag,
+    },
+    abandon: { server: text },
+    remove: { client: text },
+    due: { session },
+    subscribe: { session, filter: text, options: count, id: count },
+    unsubscribe: { session, filter: text },
+    publish: { message, from: text, ...turns, group: optionalText },
+    enqueue: { session, message, terms: termsCodec },
+    finish: { session, numbers: listOf(count) },
+    received: { session, number: count },
+    hold: { session, packetId: count, message },
+    release: { session, packetId: count, subject: text, ...turns },
   },
-  detach: { client: text, connection: count, expirySeconds: count, unsent: count, keepsWill: flag },
-  abandon: { server: text },
-  remove: { client: text },
-  due: { session },
-  subscribe: { session, filter: text, options: count, id: count },
-  unsubscribe: { session, filter: text },
-  publish: { message, from: text, ...turns, group: appended(text) },
-  enqueue: { session, message, terms: termsCodec },
-  finish: { session, numbers: listOf(count) },
-  received: { session, number: count },
-  hold: { session, packetId: count, message },
-  release: { session, packetId: count, subject: text, ...turns },
-});
+  {
+    publish: (input) => ({
+      kind: "publish",
+      message: message.read(input),
+      from: text.read(input),
+      served: turns.served.read(input),
+      passed: turns.passed.read(input),
+      group: optionalText.read(input),
+    }),
+  },
+);
 
 /**
  * Nearly all operations are "publish". Listing its fields is several times faster than looking them

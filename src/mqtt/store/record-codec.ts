@@ -2,13 +2,14 @@
 // MessagePack form and their validation. A record is an array of its fields in the order of the
 // description. Fields may be appended; readers ignore unknown ones.
 
-import { Decoder, Encoder } from "@msgpack/msgpack";
+import { Encoder } from "@msgpack/msgpack";
 import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
+import { RecordInput } from "./record-input.ts";
 
 export interface Codec<Value> {
   write(value: Value): unknown;
-  /** Throws if the stored value has another form. */
-  read(stored: unknown): Value;
+  /** Reads the next value. Throws if it has another form. */
+  read(input: RecordInput): Value;
 }
 
 export type ValueOf<Of> = Of extends Codec<infer Value> ? Value : never;
@@ -18,11 +19,12 @@ type Variants<Shapes> = {
 }[keyof Shapes];
 type Shape = Readonly<Record<string, Codec<unknown>>>;
 
-/** Returns a codec for values that MessagePack stores as they are. */
+/** Returns a codec for numbers or booleans, which MessagePack stores as they are. */
 export function plain<Value>(isValid: (stored: unknown) => stored is Value): Codec<Value> {
   return {
     write: (value) => value,
-    read: (stored) => {
+    read: (input) => {
+      const stored = input.scalar();
       if (!isValid(stored)) {
         throw new TypeError("a field has the wrong type");
       }
@@ -32,35 +34,41 @@ export function plain<Value>(isValid: (stored: unknown) => stored is Value): Cod
 }
 
 /** Text that is always valid UTF-8, such as the name of a server or user. */
-export const unicode: Codec<string> = plain((stored) => typeof stored === "string");
+export const unicode: Codec<string> = { write: (value) => value, read: (input) => input.string() };
 /** Text from a packet or a message. It is stored with one character for each byte. */
 export const text: Codec<string> = {
   write: bytesAsLatin1,
-  read: (stored) => textOfLatin1(unicode.read(stored)),
+  read: (input) => input.string(textOfLatin1),
 };
 export const flag: Codec<boolean> = plain((stored) => typeof stored === "boolean");
 export const count: Codec<number> = plain(
   (stored): stored is number => Number.isSafeInteger(stored) && Number(stored) >= 0,
 );
-const list: Codec<readonly unknown[]> = plain(Array.isArray);
-const view: Codec<Uint8Array> = plain((stored) => stored instanceof Uint8Array);
 /** The bytes are copied, so that keeping them does not keep the whole entry. */
 export const bytes: Codec<Uint8Array> = {
-  write: view.write,
-  read: (stored) => new Uint8Array(view.read(stored)),
+  write: (value) => value,
+  read: (input) => new Uint8Array(input.binary()),
 };
 
 export function listOf<Value>(item: Codec<Value>): Codec<readonly Value[]> {
   return {
     write: (values) => values.map(item.write),
-    read: (stored) => list.read(stored).map(item.read),
+    read: (input) => {
+      const outer = input.enter();
+      const values: Value[] = [];
+      while (input.hasValue) {
+        values.push(item.read(input));
+      }
+      input.leave(outer);
+      return values;
+    },
   };
 }
 
 export function orNull<Value>(inner: Codec<Value>): Codec<Value | null> {
   return {
     write: (value) => (value === null ? null : inner.write(value)),
-    read: (stored) => (stored === null ? null : inner.read(stored)),
+    read: (input) => (input.takeNull() ? null : inner.read(input)),
   };
 }
 
@@ -71,21 +79,41 @@ export function orNull<Value>(inner: Codec<Value>): Codec<Value | null> {
 export function appended<Value>(inner: Codec<Value>): Codec<Value | undefined> {
   return {
     write: (value) => (value === undefined ? null : inner.write(value)),
-    read: (stored) => (stored === undefined || stored === null ? undefined : inner.read(stored)),
+    read: (input) => (!input.hasValue || input.takeNull() ? undefined : inner.read(input)),
   };
 }
 
-export function record<Of extends Shape>(shape: Of): Codec<Fields<Of>> {
+/**
+ * Reads the fields of a record into an object literal, in the order of its description. That is
+ * several times faster than setting them by name, so the most frequent records have such a
+ * function.
+ */
+type FieldReader<Value> = (input: RecordInput) => Value;
+
+/** Returns a function that adds the fields of a record to an object. */
+function readerOf(shape: Shape): (input: RecordInput, value: Record<string, unknown>) => unknown {
   const fields = Object.entries(shape).map(([name, codec]) => ({ name, codec }));
+  return (input, value) => {
+    for (const { name, codec } of fields) {
+      value[name] = codec.read(input);
+    }
+    return value;
+  };
+}
+
+export function record<Of extends Shape>(
+  shape: Of,
+  readFields?: FieldReader<Fields<Of>>,
+): Codec<Fields<Of>> {
+  const fields = Object.entries(shape).map(([name, codec]) => ({ name, codec }));
+  const readByName = readerOf(shape);
   return {
     write: (value) => fields.map(({ name, codec }) => codec.write(value[name])),
-    read: (stored) => {
-      const items = list.read(stored);
-      const value: Record<string, unknown> = {};
-      for (const [at, { name, codec }] of fields.entries()) {
-        value[name] = codec.read(items[at]);
-      }
-      return value as Fields<Of>;
+    read: (input) => {
+      const outer = input.enter();
+      const value = readFields?.(input) ?? (readByName(input, {}) as Fields<Of>);
+      input.leave(outer);
+      return value;
     },
   };
 }
@@ -93,9 +121,14 @@ export function record<Of extends Shape>(shape: Of): Codec<Fields<Of>> {
 /** A variant is stored as a record that begins with the name of its kind. */
 export function variants<Shapes extends Readonly<Record<string, Shape>>>(
   shapes: Shapes,
+  readers: { readonly [Kind in keyof Shapes]?: FieldReader<Variants<Pick<Shapes, Kind>>> } = {},
 ): Codec<Variants<Shapes>> {
   const codecs = new Map<unknown, Codec<unknown>>(
-    Object.entries(shapes).map(([kind, shape]) => [kind, record({ kind: unicode, ...shape })]),
+    Object.entries(shapes).map(([kind, shape]) => {
+      const { write } = record({ kind: unicode, ...shape });
+      const readByName = readerOf(shape);
+      return [kind, { write, read: readers[kind] ?? ((input) => readByName(input, { kind })) }];
+    }),
   );
   const codecOf = (kind: unknown): Codec<unknown> => {
     const codec = codecs.get(kind);
@@ -106,7 +139,12 @@ export function variants<Shapes extends Readonly<Record<string, Shape>>>(
   };
   return {
     write: (value) => codecOf(value.kind).write(value),
-    read: (stored) => codecOf(list.read(stored)[0]).read(stored) as Variants<Shapes>,
+    read: (input) => {
+      const outer = input.enter();
+      const value = codecOf(input.string()).read(input) as Variants<Shapes>;
+      input.leave(outer);
+      return value;
+    },
   };
 }
 
@@ -122,9 +160,9 @@ export function encode<Value>(codec: Codec<Value>, value: Value): Uint8Array {
  */
 export function decode<Value>(codec: Codec<Value>, stored: Uint8Array): Value | null {
   try {
-    return codec.read(
-      new Decoder({ maxArrayLength: stored.length, maxMapLength: 0 }).decode(stored),
-    );
+    const input = new RecordInput(stored);
+    const value = codec.read(input);
+    return input.isAtEnd ? value : null;
   } catch {
     return null;
   }

@@ -159,7 +159,8 @@ export class SessionState {
     this.writers.set(entry.server, { number: entry.number, atMillis: entry.atMillis });
     this.#space.beginEntry();
     this.skipped += Math.max(0, entry.operations.length - maxEntryOperations);
-    for (const [at, operation] of entry.operations.slice(0, maxEntryOperations).entries()) {
+    let at = 0;
+    for (const operation of entry.operations.slice(0, maxEntryOperations)) {
       this.#isRefused = false;
       // Another server must not repeat a will after the client has connected again.
       this.#keepsWills =
@@ -175,6 +176,7 @@ export class SessionState {
       if (this.#isRefused) {
         this.listener?.onDropped(entry, at);
       }
+      at += 1;
     }
   }
 

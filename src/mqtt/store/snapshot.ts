@@ -98,20 +98,31 @@ const fieldsCodec: Codec<SessionFields> = record({
 });
 
 const chunkCodec: Codec<readonly SnapshotRecord[]> = listOf(
-  variants({
-    writer: {
-      server: text,
-      number: count,
-      atMillis: count,
-      pending: appended(record({ client: text, will: willCodec })),
+  variants(
+    {
+      writer: {
+        server: text,
+        number: count,
+        atMillis: count,
+        pending: appended(record({ client: text, will: willCodec })),
+      },
+      session: { fields: fieldsCodec, first: count },
+      subscription: { filter: text, options: count, id: count },
+      held: { packetId: count, message: messageCodec },
+      message: { message: messageCodec },
+      delivery: { message: count, terms: termsCodec, isReleased: flag },
+      finished: {},
     },
-    session: { fields: fieldsCodec, first: count },
-    subscription: { filter: text, options: count, id: count },
-    held: { packetId: count, message: messageCodec },
-    message: { message: messageCodec },
-    delivery: { message: count, terms: termsCodec, isReleased: flag },
-    finished: {},
-  }),
+    {
+      message: (input) => ({ kind: "message", message: messageCodec.read(input) }),
+      delivery: (input) => ({
+        kind: "delivery",
+        message: count.read(input),
+        terms: termsCodec.read(input),
+        isReleased: flag.read(input),
+      }),
+    },
+  ),
 );
 
 interface FrozenSession {
@@ -271,9 +282,7 @@ export class SnapshotReader {
         this.state.skipped += message === undefined ? 1 : 0;
         this.state.append(
           session,
-          message === undefined
-            ? null
-            : { ...deliveryOf(message, one.terms), isReleased: one.isReleased },
+          message === undefined ? null : deliveryOf(message, one.terms, one.isReleased),
         );
         return;
       }
