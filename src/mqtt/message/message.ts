@@ -102,14 +102,43 @@ export function entriesOf(lines: string): (readonly [name: string, value: string
   for (const line of lines.split("\r\n")) {
     const colon = line.indexOf(":");
     if (colon > 0) {
-      let start = colon + 1;
-      while (line[start] === " " || line[start] === "\t") {
-        start++;
-      }
-      entries.push([line.slice(0, colon), line.slice(start)]);
+      entries.push([line.slice(0, colon), line.slice(valueStart(line, colon))]);
     }
   }
   return entries;
+}
+
+function valueStart(text: string, colon: number): number {
+  let start = colon + 1;
+  while (text[start] === " " || text[start] === "\t") {
+    start++;
+  }
+  return start;
+}
+
+/** Looks up single headers of a block, which is cheaper than splitting it. */
+export class HeaderLookup {
+  readonly #block: string;
+
+  constructor(block: string) {
+    this.#block = block;
+  }
+
+  /** Returns the last value, because JetStream adds its headers after the stored ones. */
+  get(name: string): string | undefined {
+    const block = this.#block;
+    let colon = -1;
+    for (let at = block.indexOf(name, 2); at >= 0; at = block.indexOf(name, at + 1)) {
+      if (block[at - 1] === "\n" && block[at - 2] === "\r" && block[at + name.length] === ":") {
+        colon = at + name.length;
+      }
+    }
+    if (colon < 0) {
+      return undefined;
+    }
+    const end = block.indexOf("\r\n", colon);
+    return block.slice(valueStart(block, colon), end < 0 ? block.length : end);
+  }
 }
 
 /** Reads a NATS message. `block` is its header block, and may be empty or malformed. */

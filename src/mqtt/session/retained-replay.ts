@@ -173,7 +173,7 @@ export class RetainedReplay {
     for (const message of messages) {
       const subject = job.shadow ? displaySubject(job.shadow, message.subject) : message.subject;
       if (!isHiddenFrom(job.subscription.subject, subject)) {
-        this.#send({ ...message, subject }, job.subscription);
+        this.#send(job.shadow ? { ...message, subject } : message, job.subscription);
       }
     }
     job.cursor = { next, isDense };

@@ -322,14 +322,15 @@ function retainedOf({ subject, headers, body }: StreamMessage): Message | null {
   if (!/^[0-9a-f]{1,2}$/i.test(flags) || body.length === 0) {
     return null;
   }
-  const expiry = headers.get(header.expiry) ?? "";
+  const expiry = headers.get(header.expiry);
+  const lines = headers.get(header.lines);
   return {
     subject: subject.slice(retainedPrefix.length),
     reply: headers.get(header.reply) ?? "",
-    lines: fromBase64(headers.get(header.lines) ?? "") ?? "",
+    lines: lines === undefined ? "" : (fromBase64(lines) ?? ""),
     payload: body.slice(),
     qos: qosIn(Number.parseInt(flags, 16) >> 1),
     retain: true,
-    expiresAtMillis: /^\d{1,15}$/.test(expiry) ? Number(expiry) : 0,
+    expiresAtMillis: expiry !== undefined && /^\d{1,15}$/.test(expiry) ? Number(expiry) : 0,
   };
 }

@@ -10,7 +10,7 @@ import type { PassingMessage } from "../../broker/message.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { entriesOf } from "../message/message.ts";
+import { HeaderLookup } from "../message/message.ts";
 import { internalPrefix } from "../message/topics.ts";
 
 /** The pause before a request that got no reply is repeated. */
@@ -53,7 +53,7 @@ export type Reply =
 export interface StreamMessage {
   readonly sequence: number;
   readonly subject: string;
-  readonly headers: ReadonlyMap<string, string>;
+  readonly headers: HeaderLookup;
   readonly body: Uint8Array;
 }
 
@@ -92,6 +92,8 @@ export class StreamClient implements Disposable {
   #next = 0;
   /** The requests from this number on do not time out before this time. */
   #postponed = { from: 0, untilMillis: 0 };
+  /** The fields of the latest reply's subject, which all replies of a batch share. */
+  #lastReply = { subject: "", from: 0, sentMillis: 0, sentBytes: 0 };
   #isClosed = false;
 
   constructor(deps: StreamClientDeps) {
@@ -286,8 +288,12 @@ export class StreamClient implements Disposable {
    */
   #postponeTimeouts({ subject, body }: PassingMessage): void {
     const nowMillis = this.#deps.clock.monotonicMillis();
-    const fields = subject.slice(this.#replyPrefix.length).split("_");
-    const [from = 0, sentMillis = nowMillis, sentBytes = 0] = fields.map(Number);
+    if (subject !== this.#lastReply.subject) {
+      const fields = subject.slice(this.#replyPrefix.length).split("_");
+      const [from = 0, sentMillis = nowMillis, sentBytes = 0] = fields.map(Number);
+      this.#lastReply = { subject, from, sentMillis, sentBytes };
+    }
+    const { from, sentMillis, sentBytes } = this.#lastReply;
     const gapMillis = replyGapMillis + (sentBytes + body.length) / thinLineBytesPerMilli;
     const untilMillis =
       nowMillis + Math.min(2 * (nowMillis - sentMillis), gapMillis, maxPostponementMillis);
@@ -323,10 +329,10 @@ export function replyOf(reply: PassingMessage | null): Reply {
 /** The status is "" for a message, and "none" if there is no reply or it is not from a stream. */
 function headOf(reply: PassingMessage | null): {
   readonly status: string;
-  readonly headers: ReadonlyMap<string, string>;
+  readonly headers: HeaderLookup;
 } {
   const block = reply === null ? "" : textOfBytes(reply.headers);
-  const headers = new Map(entriesOf(block.slice(block.indexOf("\r\n") + 2)));
+  const headers = new HeaderLookup(block);
   const status = /^NATS\/1\.0 (\d{3})/.exec(block)?.[1];
   return {
     status: status ?? (/^\d{1,15}$/.test(headers.get("Nats-Sequence") ?? "") ? "" : "none"),
@@ -334,10 +340,7 @@ function headOf(reply: PassingMessage | null): {
   };
 }
 
-function streamMessageOf(
-  reply: PassingMessage,
-  headers: ReadonlyMap<string, string>,
-): StreamMessage {
+function streamMessageOf(reply: PassingMessage, headers: HeaderLookup): StreamMessage {
   return {
     sequence: Number(headers.get("Nats-Sequence")),
     subject: headers.get("Nats-Subject") ?? "",

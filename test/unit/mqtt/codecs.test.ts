@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { textOfBytes, utf8Bytes } from "../../../src/base/text.ts";
-import { entriesOf, type Message } from "../../../src/mqtt/message/message.ts";
+import { entriesOf, HeaderLookup, type Message } from "../../../src/mqtt/message/message.ts";
 import { type Codec, decode, encode } from "../../../src/mqtt/store/record-codec.ts";
 import { anyText as text, validText } from "../../support/any-text.ts";
 import { internalsOf } from "../../support/module-internals.ts";
@@ -124,6 +124,23 @@ test("the fast path of a publish writes the same bytes as the general path", asy
   );
 });
 
+test("a header that is looked up has the last value of the split block", () => {
+  const piece = fc.constantFrom("A", "AB", "B", ":", " ", "\t", "\r", "\n", "\r\n", "\r\nA:", "ü");
+  fc.assert(
+    fc.property(
+      fc.array(piece, { maxLength: 20, size: "max" }),
+      fc.constantFrom("A", "AB"),
+      (pieces, name) => {
+        const block = pieces.join("");
+        const end = block.indexOf("\r\n");
+        const split = new Map(end < 0 ? [] : entriesOf(block.slice(end + 2)));
+        expect(new HeaderLookup(block).get(name)).toBe(split.get(name));
+      },
+    ),
+    { numRuns: 2000 },
+  );
+});
+
 test("a retained message is read back from its headers", async () => {
   const { linesOf, retainedOf } = await internalsOf<{
     linesOf(write: object, nowMillis: number): string;
@@ -134,7 +151,7 @@ test("a retained message is read back from its headers", async () => {
       const lines = textOfBytes(utf8Bytes(linesOf({ message: sent, time: "" }, 0)));
       const stored = {
         subject: `$MQTT.rmsgs.${sent.subject}`,
-        headers: new Map(entriesOf(lines)),
+        headers: new HeaderLookup(`NATS/1.0\r\n${lines}\r\n`),
         body: sent.payload,
       };
       expect(retainedOf(stored)).toEqual({ ...sent, retain: true });
