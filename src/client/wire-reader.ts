@@ -48,7 +48,8 @@ export class WireReader {
     if (this.#waitingBytes < this.#neededBytes) {
       return [];
     }
-    const bytes = concatBytes(this.#waiting);
+    const isWhole = this.#freesChunks && this.#waiting.length === 1;
+    const bytes = isWhole ? chunk : concatBytes(this.#waiting);
     const lines: ServerLine[] = [];
     let at = 0;
     this.#neededBytes = 1;
@@ -74,16 +75,24 @@ export class WireReader {
       }
       at = next;
     }
+    this.#keepFrom(bytes, at);
+    return lines;
+  }
+
+  #keepFrom(bytes: Uint8Array, at: number): void {
     const used = this.#waiting;
-    this.#waiting = [bytes.slice(at)];
     this.#waitingBytes = bytes.length - at;
+    if (at === 0) {
+      this.#waiting = [bytes];
+    } else {
+      this.#waiting = at === bytes.length ? [] : [bytes.slice(at)];
+    }
     if (this.#freesChunks && bytes.length >= minFreedBytes) {
       // During a fast transfer, the garbage collector would free these too late.
-      for (const { buffer } of [bytes, ...used]) {
-        freeBuffer(buffer);
+      for (const part of new Set([bytes, ...used]).difference(new Set(this.#waiting))) {
+        freeBuffer(part.buffer);
       }
     }
-    return lines;
   }
 }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
 import { utf8Text } from "../../../src/base/bytes.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";
 import { WireReader } from "../../../src/client/wire-reader.ts";
@@ -38,6 +39,24 @@ describe("the server's output", () => {
       ["in.3", "NATS/1.0\r\n\r\n", "abc"],
       "error No 'quote' here",
     ]);
+  });
+
+  test("keeps its messages intact when it frees the chunks, wherever these end", () => {
+    const payloads = [20_000, 3, 40_000, 17_000, 0].map((size, at) => `${at}`.repeat(size));
+    const bytes = utf8Bytes(payloads.map((one) => `MSG s 1 ${one.length}\r\n${one}\r\n`).join(""));
+    fc.assert(
+      fc.property(
+        fc.array(fc.oneof(fc.nat(bytes.length), fc.constantFrom(20_017, 20_031))),
+        (cuts) => {
+          const reader = new WireReader(50_000, true);
+          const ends = [...cuts.sort((one, other) => one - other), bytes.length];
+          const lines = ends.flatMap((end, at) => reader.read(bytes.slice(ends[at - 1] ?? 0, end)));
+          expect(lines.map((line) => line?.kind === "message" && utf8Text(line.payload))).toEqual(
+            payloads,
+          );
+        },
+      ),
+    );
   });
 
   test("is rejected when it is too long, before all of it has arrived", () => {
