@@ -20,6 +20,7 @@ import {
   callApi,
   expectedRevisionHeader,
   getFromLeader,
+  getMessage,
   jsonBytes,
   type PubAck,
   type StoredMessage,
@@ -29,7 +30,7 @@ import { type ByteRange, checkWrite, type Version } from "./preconditions.ts";
 import { StreamReader } from "./stream-reader.ts";
 
 const maxChunkBytes: number = 128 * 1024;
-/** A larger chunk is read through a consumer, which does not encode it in base64. */
+/** A larger chunk is read through a consumer, because a get may encode it in base64. */
 const maxSmallObjectBytes: number = 64 * 1024;
 const maxTagIdLength = 64;
 const maxChunksInFlight = 8;
@@ -145,7 +146,8 @@ export class StoredObject {
       maxChunkBytes: new Fields(info.options).integer("max_chunk_size", 0),
     };
     let { sequence, index, offset } = await findChunk(this.#call, chunks, start);
-    const selection = { stream, filters: [subject], start: sequence };
+    const firstBatch = Math.max(1, Math.ceil(((end - offset) * info.chunks) / info.size));
+    const selection = { stream, filters: [subject], start: sequence, firstBatch };
     for await (const { payload, pending } of StreamReader.readAll(this.#call, selection)) {
       const part = payload.subarray(Math.max(0, start - offset), end - offset);
       index += 1;
@@ -177,8 +179,11 @@ export class StoredObject {
     }
     call.reserve(size);
     const selector = { last_by_subj: this.#chunkSubject(nuid) };
-    const chunk = await getFromLeader(call, this.#stream, selector);
-    if (chunk?.payload.length !== size) {
+    // The digest verifies the chunk, so any replica may serve it. A download must not require the
+    // permission for direct gets, though.
+    const get = call.connection.permissions === null ? getMessage : getFromLeader;
+    const chunk = await get(call, this.#stream, selector).catch(asFailure);
+    if (chunk instanceof HttpFailure || chunk?.payload.length !== size) {
       return null;
     }
     const hasher = call.host.newSha256();

@@ -26,6 +26,8 @@ export interface Selection {
   /** A sequence or a deliver policy. */
   readonly start: number | "all" | "last" | "last_per_subject";
   readonly isHeadersOnly?: boolean;
+  /** Limits the first pull to the number of messages that the caller expects to need. */
+  readonly firstBatch?: number;
 }
 
 export class StreamReader implements Disposable {
@@ -156,10 +158,12 @@ export class StreamReader implements Disposable {
   }
 
   #pull(): Promise<void> {
+    const { firstBatch = this.#batch } = this.#selection;
+    const batch = this.#received === 0 ? Math.min(firstBatch, this.#batch) : this.#batch;
     const size =
       this.#puller.state === "oversized"
         ? { batch: 1, maxBytes: 0 }
-        : { batch: this.#batch, maxBytes: maxBatchBytes };
+        : { batch, maxBytes: maxBatchBytes };
     return this.#puller.pull({ ...size, expiresMillis: this.#pullMillis });
   }
 

@@ -167,6 +167,40 @@ test("a small object is downloaded without a consumer, and only if its digest ma
   expect((await download()).status).toBe(502);
 });
 
+test("the chunk of a small object comes from a direct get, unless the user is restricted", async () => {
+  await using gateway = await TestGateway.start(`authorization { users: [
+    { user: admin, password: secret },
+    { user: ann, password: secret, permissions: { publish: "$JS.API.STREAM.MSG.GET.*" } },
+  ] }`);
+  const client = await gateway.client({ user: "admin", pass: "secret" });
+  await (await new Objm(client).create("o")).putBlob({ name: "é" }, patterned(10_000));
+  const gets = client.subscribe("$JS.API.DIRECT.GET.>");
+  const download = async (user: string): Promise<Uint8Array> =>
+    (await gateway.call("GET /obj/o/é", basic(user))).bytes;
+  await client.flush();
+  expect(await download("ann")).toEqual(patterned(10_000));
+  expect(await download("admin")).toEqual(patterned(10_000));
+  await client.flush();
+  expect(gets.getReceived()).toBe(1);
+
+  gets.unsubscribe();
+  await (await jetstreamManager(client)).streams.update("OBJ_o", { allow_direct: false });
+  expect(await download("admin")).toEqual(patterned(10_000));
+});
+
+test("a short range transfers only the chunks up to its end", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /objm/buckets/o");
+  const bytes = patterned(1_000_000);
+  await gateway.call("PUT /obj/o/x", {}, bytes);
+  expect((await gateway.call("GET /obj/o/x", { range: "bytes=10-19" })).bytes).toEqual(
+    bytes.slice(10, 20),
+  );
+  expect(JSON.parse(await gateway.monitor("/connz")).connections[0].out_bytes).toBeLessThan(
+    200_000,
+  );
+});
+
 test("a range near the end does not transfer the rest", async () => {
   await using gateway = await TestGateway.start();
   await gateway.call("POST /objm/buckets/o");

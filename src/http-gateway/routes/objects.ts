@@ -8,7 +8,7 @@ import { HttpFailure } from "../http-failure.ts";
 import { fieldsAt } from "../jetstream-api.ts";
 import { contentHeaders, headersToStore } from "../media-types.ts";
 import { parameters } from "../parameters.ts";
-import { isNotModified, requestedRange } from "../preconditions.ts";
+import { isNotModified, requestedRange, type Version } from "../preconditions.ts";
 import { emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
 import { type ObjectInfo, objectInfoOf, StoredObject, versionOf } from "../stored-object.ts";
 import { downloadBody } from "../streamed-replies.ts";
@@ -99,7 +99,7 @@ async function get(call: Call): Promise<Reply> {
     "x-nats-obj-link-name": headerText(link.name),
   };
   if (call.flag("metaOnly")) {
-    const headers = { ...headersOf(info), ...linkHeaders };
+    const headers = { ...headersOf(info, versionOf(info)), ...linkHeaders };
     return isNotModified(call, versionOf(info))
       ? { status: 304, body: null, headers }
       : jsonReply(info, headers);
@@ -111,13 +111,18 @@ async function get(call: Call): Promise<Reply> {
   if (linkOf(info) !== null) {
     throw new HttpFailure(400, "the object is a link to a bucket or to another link");
   }
-  const reply = await download(call, object, info);
-  return { ...reply, headers: { ...headersOf(info), ...linkHeaders, ...reply.headers } };
+  const version = versionOf(info);
+  const reply = await download(call, object, info, version);
+  return { ...reply, headers: { ...headersOf(info, version), ...linkHeaders, ...reply.headers } };
 }
 
-async function download(call: Call, object: StoredObject, info: ObjectInfo): Promise<Reply> {
+async function download(
+  call: Call,
+  object: StoredObject,
+  info: ObjectInfo,
+  version: Version,
+): Promise<Reply> {
   const { size } = info;
-  const version = versionOf(info);
   if (isNotModified(call, version)) {
     return { status: 304, body: null };
   }
@@ -145,24 +150,20 @@ function linkOf({ options }: ObjectInfo): { bucket: string; name: string } | nul
   return bucket === "" ? null : { bucket, name: link.string("name", "") };
 }
 
-function headersOf(info: ObjectInfo): Record<string, string> {
-  const { name, bucket, nuid, size, chunks, digest, description, revision, mtime } = info;
-  const values = {
-    name,
-    bucket,
-    nuid,
-    size,
-    chunks,
-    digest,
-    description,
-    revision,
-    "mod-time": mtime,
-  };
-  const { etag, modifiedSeconds = null } = versionOf(info);
+function headersOf(
+  info: ObjectInfo,
+  { etag, modifiedSeconds = null }: Version,
+): Record<string, string> {
   return {
-    ...Object.fromEntries(
-      Object.entries(values).map(([key, value]) => [`x-nats-obj-${key}`, headerText(`${value}`)]),
-    ),
+    "x-nats-obj-name": headerText(info.name),
+    "x-nats-obj-bucket": headerText(info.bucket),
+    "x-nats-obj-nuid": headerText(info.nuid),
+    "x-nats-obj-size": `${info.size}`,
+    "x-nats-obj-chunks": `${info.chunks}`,
+    "x-nats-obj-digest": headerText(info.digest),
+    "x-nats-obj-description": headerText(info.description),
+    "x-nats-obj-revision": `${info.revision}`,
+    "x-nats-obj-mod-time": headerText(info.mtime),
     ...(modifiedSeconds !== null && { "last-modified": httpDate(modifiedSeconds) }),
     etag,
   };
