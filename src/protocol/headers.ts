@@ -2,8 +2,7 @@
 // `Key: value` lines up to an empty line. Any input is tolerated: malformed lines are preserved but
 // never match. Keys are case-sensitive.
 
-import { concatBytes } from "../base/bytes.ts";
-import { textOfBytes, utf8Bytes } from "../base/text.ts";
+import { textAt, utf8Bytes, utf8Length, writeText } from "../base/text.ts";
 import { trim } from "../base/trim.ts";
 export interface HeaderStatus {
   /** 0 if the block has no status. */
@@ -42,8 +41,7 @@ export function headerBlock(
 
 /** Status and description of the first line, "503" or "408 Request Timeout". */
 export function statusOf(block: Uint8Array): HeaderStatus {
-  const first = linesOf(block).next().value;
-  const text = first === undefined ? "" : textOfBytes(block.subarray(first.start, first.end));
+  const text = textAt(block, 0, lineEnd(block, 0));
   const found = text.startsWith(versionLine)
     ? /^\s*(\d{3})(?:\s(.*))?$/.exec(text.slice(versionLine.length))
     : null;
@@ -65,10 +63,9 @@ export function headerValue(block: Uint8Array, key: string): string | null {
 export function headerEntries(block: Uint8Array): readonly (readonly [string, string])[] {
   const entries: [string, string][] = [];
   for (const line of headerLinesOf(block)) {
-    const at = block.subarray(line.start, line.end).indexOf(colon);
-    if (at > 0) {
-      const key = textOfBytes(block.subarray(line.start, line.start + at));
-      entries.push([key, valueIn(block, line, at)]);
+    const length = keyLengthOf(block, line);
+    if (length > 0) {
+      entries.push([textAt(block, line.start, length), valueIn(block, line, length)]);
     }
   }
   return entries;
@@ -76,9 +73,28 @@ export function headerEntries(block: Uint8Array): readonly (readonly [string, st
 
 /** Returns the block with a header appended. If the block is empty, creates a new one. */
 export function withHeader(block: Uint8Array, key: string, value: string): Uint8Array {
-  const line = utf8Bytes(`${headerLine(key, value)}\r\n`);
-  const kept = block.length === 0 ? utf8Bytes(`${versionLine}\r\n`) : withoutEnd(block);
-  return concatBytes([kept, line]);
+  return withLines(block, headerLine(key, value));
+}
+
+/** Like `withHeader`, for several headers in this order. */
+export function withHeaders(
+  block: Uint8Array,
+  entries: readonly (readonly [key: string, value: string])[],
+): Uint8Array {
+  return withLines(block, entries.map(([key, value]) => headerLine(key, value)).join(""));
+}
+
+/** The lines replace the block's terminating empty line, and are followed by a new one. */
+function withLines(block: Uint8Array, lines: string): Uint8Array {
+  const { length } = block;
+  const endsLine = isLineEnd(block, length - 2);
+  const before = length === 0 ? `${versionLine}\r\n` : endsLine ? "" : "\r\n";
+  const text = `${before}${lines}\r\n`;
+  const kept = endsLine && isLineEnd(block, length - 4) ? length - 2 : length;
+  const longer = new Uint8Array(kept + utf8Length(text));
+  longer.set(block);
+  writeText(text, longer, kept);
+  return longer;
 }
 
 /** Like `withHeader`, but first removes any existing values of the key. */
@@ -102,26 +118,32 @@ export function withoutHeaders(
   isUnwanted: (key: string) => boolean,
 ): Uint8Array {
   return withoutLines(block, (line) => {
-    const at = block.subarray(line.start, line.end).indexOf(colon);
-    return at > 0 && isUnwanted(textOfBytes(block.subarray(line.start, line.start + at)));
+    const length = keyLengthOf(block, line);
+    return length > 0 && isUnwanted(textAt(block, line.start, length));
   });
 }
 
+/** It creates no views, because those are slower than a loop over a few lines. */
 function withoutLines(block: Uint8Array, isUnwanted: (line: Line) => boolean): Uint8Array {
-  const kept: Uint8Array[] = [];
-  let from = 0;
-  for (const line of headerLinesOf(block)) {
-    if (isUnwanted(line)) {
-      kept.push(block.subarray(from, line.start));
-      from = line.next;
-    }
-  }
-  if (from === 0) {
+  const unwanted = headerLinesOf(block).filter(isUnwanted);
+  if (unwanted.length === 0) {
     return block;
   }
-  kept.push(block.subarray(from));
-  const left = concatBytes(kept);
-  return left.length <= versionLine.length + 4 ? empty : left;
+  const length = unwanted.reduce((rest, { start, next }) => rest - (next - start), block.length);
+  if (length <= versionLine.length + 4) {
+    return empty;
+  }
+  const left = new Uint8Array(length);
+  let from = 0;
+  let to = 0;
+  for (let index = 0; index <= unwanted.length; index++) {
+    const line = unwanted[index];
+    for (const end = line?.start ?? block.length; from < end; from++) {
+      left[to++] = block[from] ?? 0;
+    }
+    from = line?.next ?? from;
+  }
+  return left;
 }
 
 /** Replaces the separators in the key and the value, so that neither can inject a header line. */
@@ -134,36 +156,29 @@ export function oneLine(text: string): string {
   return text.replace(/[\r\n]/g, " ");
 }
 
-/** Returns the block without its terminating empty line. */
-function withoutEnd(block: Uint8Array): Uint8Array {
-  const endsLine = (length: number): boolean =>
-    block[length - 2] === carriageReturn && block[length - 1] === lineFeed;
-  if (!endsLine(block.length)) {
-    return concatBytes([block, utf8Bytes("\r\n")]);
-  }
-  return endsLine(block.length - 2) ? block.subarray(0, block.length - 2) : block;
+function isLineEnd(block: Uint8Array, at: number): boolean {
+  return at >= 0 && block[at] === carriageReturn && block[at + 1] === lineFeed;
 }
 
-function* linesOf(block: Uint8Array): Generator<Line, undefined> {
-  for (let start = 0; start < block.length; ) {
+/** Returns every line after the version line. */
+function headerLinesOf(block: Uint8Array): Line[] {
+  const lines: Line[] = [];
+  for (let start = lineEnd(block, 0) + 2; start < block.length; ) {
     const end = lineEnd(block, start);
     const next = Math.min(end + 2, block.length);
-    yield { start, end, next };
+    lines.push({ start, end, next });
     start = next;
   }
-  return undefined;
+  return lines;
 }
 
-/** Yields every line after the version line. */
-function* headerLinesOf(block: Uint8Array): Generator<Line, undefined> {
-  let isFirst = true;
-  for (const line of linesOf(block)) {
-    if (!isFirst) {
-      yield line;
-    }
-    isFirst = false;
+/** Returns 0 for a line without a colon. */
+function keyLengthOf(block: Uint8Array, { start, end }: Line): number {
+  let at = start;
+  while (at < end && block[at] !== colon) {
+    at++;
   }
-  return undefined;
+  return at < end ? at - start : 0;
 }
 
 /** Where the next CRLF begins, or the end of the block. */
@@ -181,8 +196,8 @@ function isLineOf(block: Uint8Array, line: Line, key: Uint8Array): boolean {
   if (line.end - line.start <= key.length || block[line.start + key.length] !== colon) {
     return false;
   }
-  for (const [at, byte] of key.entries()) {
-    if (block[line.start + at] !== byte) {
+  for (let at = 0; at < key.length; at++) {
+    if (block[line.start + at] !== key[at]) {
       return false;
     }
   }
@@ -194,5 +209,5 @@ function valueIn(block: Uint8Array, line: Line, keyLength: number): string {
   while (start < line.end && block[start] === space) {
     start++;
   }
-  return textOfBytes(block.subarray(start, line.end));
+  return textAt(block, start, line.end - start);
 }

@@ -1,7 +1,7 @@
 // Parses six-field cron expressions and finds the next matching second. It reads no clock, and uses
 // a ScheduleZone for local time.
 
-import type { ScheduleZone } from "./schedule-zone.ts";
+import { ScheduleZone, secondsPerDay } from "./schedule-zone.ts";
 
 interface FieldRange {
   readonly min: number;
@@ -9,10 +9,30 @@ interface FieldRange {
   readonly names: readonly string[];
 }
 
-interface CronField {
-  readonly values: ReadonlySet<number>;
+/** A set of values from 0 to 59, as two masks of this many bits. */
+const maskBits = 30;
+
+class CronField {
   /** True if the field is written with `*` or `?` and has no step above 1. */
-  readonly isOpen: boolean;
+  isOpen = false;
+  #low = 0;
+  #high = 0;
+
+  get isEmpty(): boolean {
+    return this.#low === 0 && this.#high === 0;
+  }
+
+  has(value: number): boolean {
+    return ((value < maskBits ? this.#low >> value : this.#high >> (value - maskBits)) & 1) === 1;
+  }
+
+  add(value: number): void {
+    if (value < maskBits) {
+      this.#low |= 1 << value;
+    } else {
+      this.#high |= 1 << (value - maskBits);
+    }
+  }
 }
 
 export interface Cron {
@@ -34,6 +54,9 @@ const weekdayRange: FieldRange = {
   max: 6,
   names: "sun mon tue wed thu fri sat".split(" "),
 };
+const monthDays: readonly number[] = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+/** 1 January 1970 was a Thursday. */
+const epochWeekday = 4;
 const numberForm = /^[+-]?\d+$/;
 
 /** An expression with no match within this many years is rejected. */
@@ -70,17 +93,20 @@ export function parseCron(text: string): Cron | null {
  * `yearsAhead`.
  */
 export function nextCronSecond(cron: Cron, after: number, zone: ScheduleZone): number | null {
-  if ([cron.second, cron.minute, cron.hour].some((field) => field.values.size === 0)) {
+  if (cron.second.isEmpty || cron.minute.isEmpty || cron.hour.isEmpty) {
     return null;
   }
   const from = after + 1;
-  const start = zone.localTime(from);
-  let { year, month, day } = start;
-  for (let isFirst = true; year <= start.year + yearsAhead; isFirst = false) {
-    if (!cron.month.values.has(month)) {
+  const firstDay = zone.dayAt(from);
+  let { year, month, day } = dateOf(firstDay);
+  const lastYear = year + yearsAhead;
+  for (let epochDay = firstDay; year <= lastYear; epochDay++) {
+    if (!cron.month.has(month)) {
+      epochDay += daysOfMonth(year, month) - day;
       day = daysOfMonth(year, month);
-    } else if (namesDay(cron, year, month, day)) {
-      const found = nextOfDay(cron, isFirst ? from : startOfDay(year, month, day, zone), zone);
+    } else if (namesDay(cron, day, epochDay)) {
+      const start = epochDay === firstDay ? from : startOfDay(epochDay, zone);
+      const found = nextOfDay(cron, start, epochDay, zone);
       if (found !== null) {
         return found;
       }
@@ -102,51 +128,67 @@ export function nextCronSecond(cron: Cron, after: number, zone: ScheduleZone): n
  * If the day of the month or the weekday is a wildcard, both must match. Otherwise either is
  * enough.
  */
-function namesDay(cron: Cron, year: number, month: number, day: number): boolean {
-  const fitsMonth = cron.dayOfMonth.values.has(day);
-  const fitsWeek = cron.weekday.values.has(new Temporal.PlainDate(year, month, day).dayOfWeek % 7);
+function namesDay(cron: Cron, dayOfMonth: number, epochDay: number): boolean {
+  const fitsMonth = cron.dayOfMonth.has(dayOfMonth);
+  const fitsWeek = cron.weekday.has((((epochDay + epochWeekday) % 7) + 7) % 7);
   return cron.dayOfMonth.isOpen || cron.weekday.isOpen
     ? fitsMonth && fitsWeek
     : fitsMonth || fitsWeek;
 }
 
+/** The date that was needed last, which is nearly always today's. */
+let lastDate = { epochDay: 0, year: 1970, month: 1, day: 1 };
+
+function dateOf(epochDay: number): typeof lastDate {
+  if (epochDay !== lastDate.epochDay) {
+    const { year, month, day } = ScheduleZone.utc.localTime(epochDay * secondsPerDay);
+    lastDate = { epochDay, year, month, day };
+  }
+  return lastDate;
+}
+
 function daysOfMonth(year: number, month: number): number {
-  return new Temporal.PlainDate(year, month, 1).daysInMonth;
+  const isLeapYear = year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
+  return month === 2 && isLeapYear ? 29 : (monthDays[month - 1] ?? 0);
 }
 
 /**
  * Returns the first instant of a day. That is not 0:00 if daylight saving time starts at midnight.
+ * If the zone skips the whole day, the result is in a later one.
  */
-function startOfDay(year: number, month: number, day: number, zone: ScheduleZone): number {
-  let at = zone.instantOf(year, month, day);
-  while (zone.localTime(at).day !== day) {
+function startOfDay(epochDay: number, zone: ScheduleZone): number {
+  let at = zone.midnightOf(epochDay);
+  while (zone.dayAt(at) < epochDay) {
     at += 3600;
   }
   return at;
 }
 
-/** Searches from `from` to the end of its day, advancing in elapsed hours, minutes and seconds. */
-function nextOfDay(cron: Cron, from: number, zone: ScheduleZone): number | null {
-  const { day } = zone.localTime(from);
-  let at = from;
-  for (let local = zone.localTime(at); local.day === day; local = zone.localTime(at)) {
-    if (!cron.hour.values.has(local.hour)) {
-      at += 3600 - local.minute * 60 - local.second;
-    } else if (!cron.minute.values.has(local.minute)) {
-      at += 60 - local.second;
-    } else if (!cron.second.values.has(local.second)) {
+/** Searches from `from` to the end of the day, advancing in elapsed hours, minutes and seconds. */
+function nextOfDay(cron: Cron, from: number, epochDay: number, zone: ScheduleZone): number | null {
+  const wallMidnight = epochDay * secondsPerDay;
+  let period = zone.periodAt(from);
+  for (let at = from; ; ) {
+    period = at < period.below ? period : zone.periodAt(at);
+    const ofDay = (at + period.offset - wallMidnight) | 0;
+    if (ofDay < 0 || ofDay >= secondsPerDay) {
+      return null;
+    }
+    if (!cron.hour.has((ofDay / 3600) | 0)) {
+      at += 3600 - (ofDay % 3600);
+    } else if (!cron.minute.has(((ofDay % 3600) / 60) | 0)) {
+      at += 60 - (ofDay % 60);
+    } else if (!cron.second.has(ofDay % 60)) {
       at += 1;
     } else {
       return at;
     }
   }
-  return null;
 }
 
 /** Parses a comma-separated list of ranges. Empty elements are ignored. */
 function parseField(text: string, range: FieldRange): CronField | null {
-  const values: Set<number> = new Set();
-  let isOpen = false;
+  const field = new CronField();
   for (const entry of text.split(",")) {
     if (entry === "") {
       continue;
@@ -155,12 +197,12 @@ function parseField(text: string, range: FieldRange): CronField | null {
     if (part === null) {
       return null;
     }
-    isOpen ||= part.isOpen;
+    field.isOpen ||= part.isOpen;
     for (let value = part.first; value <= part.last; value += part.step) {
-      values.add(value);
+      field.add(value);
     }
   }
-  return { values, isOpen };
+  return field;
 }
 
 interface RangePart {
@@ -175,6 +217,9 @@ interface RangePart {
  * maximum.
  */
 function parseRange(text: string, range: FieldRange): RangePart | null {
+  if (text === "*") {
+    return { first: range.min, last: range.max, step: 1, isOpen: true };
+  }
   const [span = "", stepText, ...moreSteps] = text.split("/");
   const [low = "", high, ...moreBounds] = span.split("-");
   const isStar = low === "*" || low === "?";

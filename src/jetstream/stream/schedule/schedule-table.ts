@@ -6,7 +6,7 @@ import { TextBytes } from "../../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import { parseGoTime } from "../../../formats/go-time.ts";
-import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
+import { withHeaders, withoutHeaders } from "../../../protocol/headers.ts";
 import { deadlineNowNanos } from "../../deadline-time.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { attemptRead } from "../../store/unreadable.ts";
@@ -307,11 +307,16 @@ export class ScheduleTable {
     if (content === null) {
       return null;
     }
-    let block = withoutHeaders(content.headers, isOwnHeader);
-    block = withHeader(block, "Nats-Scheduler", subject);
-    block = withHeader(block, "Nats-Schedule-Next", next);
-    block = ttl === "" ? block : withHeader(block, "Nats-TTL", ttl);
-    block = rollup === "" ? block : withHeader(block, "Nats-Rollup", rollup);
+    const added: [string, string][] = [
+      ["Nats-Scheduler", subject],
+      ["Nats-Schedule-Next", next],
+      ["Nats-TTL", ttl],
+      ["Nats-Rollup", rollup],
+    ];
+    const block = withHeaders(
+      withoutHeaders(content.headers, isOwnHeader),
+      added.filter(([, value]) => value !== ""),
+    );
     const draft = this.#draft;
     draft.clear();
     draft.subject = target;

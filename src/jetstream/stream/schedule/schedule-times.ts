@@ -55,10 +55,12 @@ class Page {
 
   get earliest(): number {
     if (Number.isNaN(this.#earliest)) {
-      this.#earliest = never;
-      for (let at = 0; at < this.end; at += entryNumbers) {
-        this.#earliest = Math.min(this.#earliest, this.numbers[at + 1] ?? never);
+      const { numbers, end } = this;
+      let found = 1;
+      for (let at = 1 + entryNumbers; at < end; at += entryNumbers) {
+        found = (numbers[at] ?? 0) < (numbers[found] ?? 0) ? at : found;
       }
+      this.#earliest = end === 0 ? never : (numbers[found] ?? never);
     }
     return this.#earliest;
   }

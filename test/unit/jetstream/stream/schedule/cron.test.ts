@@ -1,4 +1,5 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { required } from "../../../../../src/base/assert.ts";
 import { goTime, parseGoTime } from "../../../../../src/formats/go-time.ts";
 import { nextCronSecond, parseCron } from "../../../../../src/jetstream/stream/schedule/cron.ts";
 import { ScheduleZone } from "../../../../../src/jetstream/stream/schedule/schedule-zone.ts";
@@ -132,4 +133,28 @@ test("wall-clock fields in UTC agree with the calendar", () => {
     const shown = [year, month, day, hour, minute, second].map(String);
     expect(shown).toEqual((text.match(/\d+/g) ?? []).map((part) => String(Number(part))));
   }
+});
+
+test.each(["Europe/Amsterdam", "Australia/Lord_Howe", "America/Santiago", "Asia/Kolkata"])(
+  "the offsets of %s agree with the engine's around each transition, in any order",
+  (name) => {
+    const zone = required(ScheduleZone.named(name), name);
+    const instants = [0, 4e9];
+    let change = zone.localTime(1.5e9).getTimeZoneTransition("next");
+    for (; change !== null && change.year < 2045; change = change.getTimeZoneTransition("next")) {
+      const at = change.epochMilliseconds / 1000;
+      instants.push(at, at - 1, at + 1);
+    }
+    for (const instant of [...instants, ...instants.toReversed()]) {
+      expect(zone.offsetAt(instant)).toBe(zone.localTime(instant).offsetNanoseconds / 1e9);
+    }
+  },
+);
+
+test("once a zone's offsets are known, finding a firing time does not ask the engine", () => {
+  const find = (): string | null => next("59 59 23 1 1 *", "2024-04-25T10:00:00Z", "Europe/Paris");
+  find();
+  using asked = spyOn(ScheduleZone.prototype, "localTime");
+  expect(find()).toBe("2025-01-01T22:59:59Z");
+  expect(asked).not.toHaveBeenCalled();
 });
