@@ -193,69 +193,69 @@ export class DeadlineQueue {
     const last = this.#size * entryNumbers;
     if (index < this.#size) {
       // The last entry fills the gap, and may belong above or below it.
-      this.#rise(index, heap[last] ?? 0, heap[last + 1] ?? 0);
-      this.#sink(index, heap[index * 2] ?? 0, heap[index * 2 + 1] ?? 0);
+      this.#rise(this.#sinkGap(index, this.#size), heap[last] ?? 0, heap[last + 1] ?? 0);
     }
     if (heap.length > fewest * entryNumbers && last * 4 < heap.length) {
       this.#resize(heap.length / 2);
     }
   }
 
-  #put(index: number, deadline: number, id: number): void {
+  /** Must precede each write of an entry. */
+  #willChange(index: number): void {
     for (let at = this.#frozen.length - 1; at >= 0; at--) {
       const offset = (index % pageEntries) * entryWords;
       this.#frozen[at]?.preserve(Math.floor(index / pageEntries), offset, entryWords);
     }
-    this.#heap[index * 2] = deadline;
-    this.#heap[index * 2 + 1] = id;
   }
 
+  /** Takes indexes, because compiled code boxes the deadlines that are passed to a call. */
+  #move(from: number, to: number): void {
+    const heap = this.#heap;
+    this.#willChange(to);
+    heap[to * 2] = heap[from * 2] ?? 0;
+    heap[to * 2 + 1] = heap[from * 2 + 1] ?? 0;
+  }
+
+  #isEarlier(one: number, other: number): boolean {
+    const heap = this.#heap;
+    const own = heap[one * 2] ?? 0;
+    const others = heap[other * 2] ?? 0;
+    return (
+      own < others || (own === others && (heap[one * 2 + 1] ?? 0) < (heap[other * 2 + 1] ?? 0))
+    );
+  }
+
+  /** Puts an entry into the gap at `index`, or above it. */
   #rise(index: number, deadline: number, id: number): void {
     const heap = this.#heap;
     let at = index;
     while (at > 0) {
-      const parent = (at - 1) >>> 1;
+      const parent = (at - 1) >> 1;
       const above = heap[parent * 2] ?? 0;
       if (above < deadline || (above === deadline && (heap[parent * 2 + 1] ?? 0) < id)) {
         break;
       }
-      this.#put(at, above, heap[parent * 2 + 1] ?? 0);
+      this.#move(parent, at);
       at = parent;
     }
-    this.#put(at, deadline, id);
+    this.#willChange(at);
+    heap[at * 2] = deadline;
+    heap[at * 2 + 1] = id;
   }
 
-  #sink(index: number, deadline: number, id: number): void {
-    const heap = this.#heap;
+  /** Moves a gap down past the entries that are earlier than the one at `filler`. */
+  #sinkGap(index: number, filler: number): number {
+    const size = this.#size;
     let at = index;
-    for (;;) {
-      const child = this.#earlierChild(at);
-      const below = heap[child * 2] ?? 0;
-      if (
-        child >= this.#size ||
-        below > deadline ||
-        (below === deadline && (heap[child * 2 + 1] ?? 0) > id)
-      ) {
+    for (let left = 2 * at + 1; left < size; left = 2 * at + 1) {
+      const child = left + 1 < size && this.#isEarlier(left + 1, left) ? left + 1 : left;
+      if (!this.#isEarlier(child, filler)) {
         break;
       }
-      this.#put(at, below, heap[child * 2 + 1] ?? 0);
+      this.#move(child, at);
       at = child;
     }
-    this.#put(at, deadline, id);
-  }
-
-  #earlierChild(at: number): number {
-    const heap = this.#heap;
-    const left = 2 * at + 1;
-    const right = left + 1;
-    if (right >= this.#size) {
-      return left;
-    }
-    const one = heap[left * 2] ?? 0;
-    const other = heap[right * 2] ?? 0;
-    const isLeft =
-      one < other || (one === other && (heap[left * 2 + 1] ?? 0) < (heap[right * 2 + 1] ?? 0));
-    return isLeft ? left : right;
+    return at;
   }
 
   #resize(length: number): void {

@@ -56,8 +56,8 @@ export interface ExpiryDeps {
   readonly longWork: Pick<JobQueue, "add">;
   readonly commit: (entry: StreamEntry, onCommitted?: OnCommitted) => Removed;
   readonly committer: Committer;
-  /** Admits and stores a subject delete marker. */
-  readonly storeMarker: (draft: MessageDraft) => void;
+  /** Admits and stores a subject delete marker. Returns null unless it is rejected. */
+  readonly storeMarker: (draft: MessageDraft) => unknown;
 }
 
 export class Expiry {
@@ -81,6 +81,10 @@ export class Expiry {
   #maxAgeMicros = 0;
   /** The stream's last sequence at the previous step. */
   #lastSeen = 0;
+  /** The markers that have been stored since the previous step began. */
+  #markers = 0;
+  #spareMarker: Marker | null = null;
+  readonly #subject: TextBytes = new TextBytes();
   /** When the protected messages were last checked. */
   #checkedMicros = 0;
   /** A removal of the current run could not read its message. */
@@ -256,11 +260,10 @@ export class Expiry {
 
   /** Throws UnreadableError. */
   #expireDue(now: number, isContinued: boolean): void {
-    const { store, protectedMessages } = this.#deps;
+    const { protectedMessages } = this.#deps;
     // A replicated stream takes one step per commit, which may store thousands of messages.
-    const stored = store.index.countBetween(this.#lastSeen + 1, store.state.lastSequence);
+    const stored = this.#takeNewWork();
     const maxChecked = maxCheckedRemovals + (isContinued ? Math.min(stored, maxExtraRemovals) : 0);
-    this.#lastSeen = store.state.lastSequence;
     this.#reviewAges(now);
     this.#deps.limitRemovals.forgetExpired();
     if (protectedMessages.size > 0 && now - this.#checkedMicros >= recheckMicros) {
@@ -280,6 +283,19 @@ export class Expiry {
         }
       }
     }
+  }
+
+  /**
+   * Returns the number of expiries that the messages stored since the last call will cause. A
+   * marker counts with the message that it replaces, or each step would lengthen the next one.
+   */
+  #takeNewWork(): number {
+    const { store, view } = this.#deps;
+    const { lastSequence } = store.state;
+    const published = store.index.countBetween(this.#lastSeen + 1, lastSequence) - this.#markers;
+    this.#lastSeen = lastSequence;
+    this.#markers = 0;
+    return Math.max(0, published) * (view.config.subjectDeleteMarkerTtlNanos > 0n ? 2 : 1);
   }
 
   /** Throws UnreadableError. */
@@ -453,13 +469,12 @@ export class Expiry {
   }
 
   #expire(sequence: number): void {
-    const { view, commit, storeMarker } = this.#deps;
+    const { view, commit } = this.#deps;
     if (this.#isProtected(sequence)) {
       return;
     }
     if (view.config.subjectDeleteMarkerTtlNanos > 0n && this.#leavesMarker(sequence)) {
-      // The marker rolls up its subject, which removes the message.
-      storeMarker(this.#markerFor(this.#message.subject));
+      this.#storeMarker();
     }
     if (this.#proposedView.isPresent(sequence)) {
       // A removal with a callback needs its own Raft entry. One is enough, because a message that
@@ -494,33 +509,51 @@ export class Expiry {
       : store.isPresent(sequence);
   }
 
-  /** Only the last message of a subject leaves a marker, and only if it is not a marker itself. */
+  /**
+   * Only the last message of a subject leaves a marker, and only if it is not a marker itself. The
+   * subject is then in #subject.
+   */
   #leavesMarker(sequence: number): boolean {
     const { store } = this.#deps;
     const message = this.#message;
-    if (
-      !store.describe(sequence, message) ||
-      store.index.messagesOf(
-        new TextBytes().point(message.bytes, message.subjectStart, message.subjectLength),
-      ) !== 1 ||
-      this.#proposedView.lastSequenceOf(message.subject) !== sequence
-    ) {
+    if (!store.describe(sequence, message)) {
       return false;
     }
-    return (describedTraitsOf(store, message) & headerTrait.isMarker) === 0;
+    const subject = this.#subject.copy(message.bytes, message.subjectStart, message.subjectLength);
+    return (
+      store.index.messagesOf(subject) === 1 &&
+      (describedTraitsOf(store, message) & headerTrait.isMarker) === 0 &&
+      this.#proposedView.lastSequenceOf(subject.text) === sequence
+    );
   }
 
-  #markerFor(subject: string): MessageDraft {
-    const nanos = this.#deps.view.config.subjectDeleteMarkerTtlNanos;
-    const draft = new MessageDraft();
-    draft.subject = subject;
-    draft.setHeaders(
-      headerBlock([
-        ["Nats-Marker-Reason", "MaxAge"],
-        ["Nats-TTL", goDuration(Number(nanos - (nanos % 1_000_000_000n)))],
-        ["Nats-Rollup", "sub"],
-      ]),
-    );
-    return draft;
+  /** Stores a marker on #subject. It rolls up the subject, which removes the expired message. */
+  #storeMarker(): void {
+    const { view, storeMarker } = this.#deps;
+    const { bytes, start, length } = this.#subject;
+    const nanos = view.config.subjectDeleteMarkerTtlNanos;
+    const marker = this.#spareMarker?.nanos === nanos ? this.#spareMarker : markerWithTtl(nanos);
+    // Storing it may release a protected message, which then needs a draft of its own.
+    this.#spareMarker = null;
+    marker.draft.clear();
+    marker.draft.subjectBytes.copy(bytes, start, length);
+    marker.draft.setHeaders(marker.headers);
+    this.#markers += storeMarker(marker.draft) === null ? 1 : 0;
+    this.#spareMarker = marker;
   }
+}
+
+interface Marker {
+  readonly nanos: bigint;
+  readonly headers: Uint8Array;
+  readonly draft: MessageDraft;
+}
+
+function markerWithTtl(nanos: bigint): Marker {
+  const headers = headerBlock([
+    ["Nats-Marker-Reason", "MaxAge"],
+    ["Nats-TTL", goDuration(Number(nanos - (nanos % 1_000_000_000n)))],
+    ["Nats-Rollup", "sub"],
+  ]);
+  return { nanos, headers, draft: new MessageDraft() };
 }

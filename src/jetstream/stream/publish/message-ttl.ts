@@ -13,8 +13,19 @@ const digits = /^\d+$/;
 
 export const neverExpires = -1;
 
+/** Admission and expiry both parse a message's TTL, and most messages repeat the previous one. */
+const lastParsed: { text: string; seconds: number | null } = { text: "", seconds: 0 };
+
 /** Returns the TTL in seconds, `neverExpires`, 0 for an empty value, or null for an invalid one. */
 export function parseTtl(text: string): number | null {
+  if (text !== lastParsed.text) {
+    lastParsed.seconds = secondsOf(text);
+    lastParsed.text = text;
+  }
+  return lastParsed.seconds;
+}
+
+function secondsOf(text: string): number | null {
   if (text === "") {
     return 0;
   }
@@ -54,8 +65,9 @@ export function ttlRefusal(draft: MessageDraft, config: StreamConfig): ApiError 
     return apiErrors.messageTtlInvalid;
   }
   draft.ttlSeconds = seconds;
-  const min = Number(config.subjectDeleteMarkerTtlNanos / bigNanosPerSecond);
-  if (seconds > 0 && seconds < min && config.maxMessagesPerSubject !== 1) {
+  const mayRaise = seconds > 0 && config.maxMessagesPerSubject !== 1;
+  const min = mayRaise ? Number(config.subjectDeleteMarkerTtlNanos / bigNanosPerSecond) : 0;
+  if (mayRaise && seconds < min) {
     draft.ttlSeconds = min;
     draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-TTL", String(min)));
   }

@@ -1,4 +1,5 @@
 import { describe, expect, spyOn, test } from "bun:test";
+import { TtlDeadlines } from "../../../../src/jetstream/stream/ttl-deadlines.ts";
 import { StreamRig, TestListener } from "./stream-rig.ts";
 
 const second = 1_000_000_000n;
@@ -174,6 +175,28 @@ describe("subject delete markers", () => {
     rig.time.advance(10_000);
     expect(rig.sequences).toEqual([]);
     expect(rig.store.state.lastSequence).toBe(5);
+  });
+
+  test("follow a change of their TTL", () => {
+    const rig = new StreamRig(marked);
+    rig.publish("s.a");
+    rig.time.advance(1100);
+    rig.stream.update({ ...rig.stream.config, subjectDeleteMarkerTtlNanos: 7n * second });
+    rig.publish("s.é");
+    rig.time.advance(1100);
+    expect(rig.stored().at(-1)).toMatchObject({ subject: "s.é", headers: { "Nats-TTL": "7s" } });
+  });
+
+  test("do not lengthen the next step of expiry", () => {
+    const rig = new StreamRig(marked);
+    const count = 4000;
+    rig.askTogether(
+      Array.from({ length: count }, (_, at) => ({ subject: `s.${at}`, body: "", reply: "" })),
+    );
+    using steps = spyOn(TtlDeadlines.prototype, "expired");
+    rig.time.advance(1100);
+    expect(rig.store.state.lastSequence).toBe(2 * count);
+    expect(new Set(steps.mock.calls.map(([, max]) => max))).toEqual(new Set([500]));
   });
 
   test("are not created when a KV purge marker expires", () => {
