@@ -181,7 +181,8 @@ function readMessage(
   draft.rollup = has(messageFlag.rollsUpAll) ? "all" : has(messageFlag.rollsUpSubject) ? "sub" : "";
   draft.purgesSchedule = has(messageFlag.endsSchedule) ? reader.text() : "";
   if (has(messageFlag.isOfFastBatch)) {
-    draft.setReply(reader.range());
+    const replyLength = reader.size();
+    draft.setReply(bytes, reader.skip(replyLength), reader.isBroken ? 0 : replyLength);
   }
   draft.isUnwanted = has(messageFlag.isUnwanted);
   if (draft.isUnwanted) {

@@ -2,7 +2,7 @@
 // periodic flow acknowledgements. It chooses whether a gap ends the batch or is only reported. Each
 // message is stored individually, without staging.
 
-import { textAt, utf8Length } from "../../../base/text.ts";
+import { textAt, utf8Bytes, utf8Length } from "../../../base/text.ts";
 import { withoutHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import {
@@ -46,7 +46,7 @@ export interface FastBatchState {
 
 interface FastBatch extends FastBatchState {
   /** On a follower, the reply subject to acknowledge to if this server becomes the leader. */
-  publisher: Uint8Array | null;
+  publisher: string | null;
 }
 
 export class FastBatches {
@@ -85,7 +85,7 @@ export class FastBatches {
     }
     batch.last = publish.sequence;
     batch.storedSequence = draft.sequence;
-    batch.publisher = replyBytes.slice(replyStart, replyStart + replyLength);
+    batch.publisher = reply;
     if (publish.operation === "commit") {
       this.#batches.remove(batch.id);
     } else {
@@ -101,7 +101,7 @@ export class FastBatches {
     for (const batch of this.#batches.byId.values()) {
       if (batch.publisher !== null) {
         const draft = new MessageDraft();
-        draft.setReply(batch.publisher);
+        draft.setReply(utf8Bytes(batch.publisher));
         batch.publisher = null;
         batch.ackedSequence = batch.last;
         this.#core.publishing.reply(draft, flowAck(batch.ackedSequence, batch.flow));

@@ -34,20 +34,43 @@ export function isFastBatchReplyAt(bytes: Uint8Array, start: number, length: num
   return isSame;
 }
 
+/** The part of the reply subject that all messages of a batch share. */
+type BatchSettings = Pick<FastBatchPublish, "id" | "flow" | "allowsGaps">;
+
+const lastParsed: { text: string; settings: BatchSettings | null } = { text: "", settings: null };
+
 /** Parses a subject that ends in ".$FI". Returns null if the rest is malformed. */
 export function parseFastBatchReply(reply: string): FastBatchPublish | null {
-  const tokens = reply.slice(0, -suffix.length).split(".");
-  const [id, flow, gaps, sequenceText = "", operationText = ""] = tokens.slice(-5);
-  const operation = digitsOnly.test(operationText) ? operations[Number(operationText)] : undefined;
-  const sequence = digitsOnly.test(sequenceText) ? Number(sequenceText) : 0;
+  const end = reply.length - suffix.length;
+  const operationDot = reply.lastIndexOf(".", end - 1);
+  const sequenceDot = reply.lastIndexOf(".", operationDot - 1);
+  const text = reply.slice(0, Math.max(0, sequenceDot));
+  if (text !== lastParsed.text) {
+    lastParsed.settings = settingsOf(text);
+    lastParsed.text = text;
+  }
+  const { settings } = lastParsed;
+  const operation = operations[numberOf(reply.slice(operationDot + 1, end))];
+  const sequence = numberOf(reply.slice(sequenceDot + 1, operationDot));
+  if (settings === null || operation === undefined || !fits(operation, sequence)) {
+    return null;
+  }
+  const { id, flow, allowsGaps } = settings;
+  return { id, flow, allowsGaps, sequence, operation };
+}
+
+function settingsOf(text: string): BatchSettings | null {
+  const tokens = text.split(".");
+  const [id, flow = "", gaps] = tokens.slice(-3);
   // The prefix has at least one token.
-  if (tokens.length < 6 || id === undefined || operation === undefined) {
-    return null;
-  }
-  if (!fits(operation, sequence) || (gaps !== "ok" && gaps !== "fail")) {
-    return null;
-  }
-  return { id, flow: flowOf(flow ?? ""), allowsGaps: gaps === "ok", sequence, operation };
+  return tokens.length < 4 || id === undefined || (gaps !== "ok" && gaps !== "fail")
+    ? null
+    : { id, flow: flowOf(flow), allowsGaps: gaps === "ok" };
+}
+
+/** Returns -1 unless the text has only digits. */
+function numberOf(text: string): number {
+  return digitsOnly.test(text) ? Number(text) : -1;
 }
 
 function fits(operation: FastOperation, sequence: number): boolean {
@@ -66,6 +89,6 @@ function fits(operation: FastOperation, sequence: number): boolean {
 }
 
 function flowOf(text: string): number {
-  const flow = digitsOnly.test(text) ? Number(text) : 0;
-  return flow === 0 ? defaultFlow : Math.min(flow, maxFlow);
+  const flow = numberOf(text);
+  return flow <= 0 ? defaultFlow : Math.min(flow, maxFlow);
 }
