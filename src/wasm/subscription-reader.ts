@@ -41,18 +41,24 @@ const changeWord = {
   isIncomplete: 7,
 } as const;
 
+/** The length of the key that a link's interest has in place of a sid (link-interest.ts). */
+const linkKeyBytes = 8;
+
 export class SubscriptionReader {
   readonly #exports: FabricExports;
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;
-
   readonly #stage: Stage;
+  readonly #subjectStart: number;
+  /** The keys of the link interests at which pages have ended. */
+  readonly #linkKeys: WeakMap<SubscriptionDetail, Uint8Array> = new WeakMap();
 
   constructor(exports: FabricExports, bytes: Uint8Array, words: Int32Array, stage: Stage) {
     this.#exports = exports;
     this.#stage = stage;
     this.#bytes = bytes;
     this.#words = words;
+    this.#subjectStart = unsigned(exports.subjectText());
   }
 
   #text(start: number, length: number): string {
@@ -60,23 +66,39 @@ export class SubscriptionReader {
   }
 
   describe(ref: SubscriptionRef): SubscriptionDetail {
+    const slot = this.#field(ref, field.slot) as SlotIndex;
+    const isShadow = this.#field(ref, field.isShadow) !== 0;
+    return this.#describe(ref, slot, isShadow, this.#field(ref, field.isInternal) !== 0);
+  }
+
+  #field(ref: SubscriptionRef, which: number): number {
+    return this.#exports.subscriptionField(ref | 0, which);
+  }
+
+  /** Calls into the module are most of the cost of a list, so known fields are not read again. */
+  #describe(
+    ref: SubscriptionRef,
+    slot: SlotIndex,
+    isShadow: boolean,
+    isInternal: boolean,
+  ): SubscriptionDetail {
     const exports = this.#exports;
-    const handle = ref | 0;
-    const read = (which: number): number => exports.subscriptionField(handle, which);
-    const subjectLength = exports.subscriptionSubject(handle);
-    const subject = this.#text(unsigned(exports.subjectText()), subjectLength);
-    const queue = this.#text(unsigned(exports.subscriptionQueue(handle)), read(field.queueLength));
-    const isInternal = read(field.isInternal) !== 0;
+    const subject = this.#text(this.#subjectStart, exports.subscriptionSubject(ref | 0));
+    const queueLength = this.#field(ref, field.queueLength);
+    const sidLength = isInternal ? 0 : this.#field(ref, field.sidLength);
     return {
       ref,
-      slot: read(field.slot) as SlotIndex,
-      account: read(field.account) as AccountIndex,
+      slot,
+      account: this.#field(ref, field.account) as AccountIndex,
       subject,
-      queue,
-      sid: isInternal ? "" : this.#text(read(field.sidAddress), read(field.sidLength)),
-      delivered: read(field.delivered),
-      max: read(field.max),
-      isShadow: read(field.isShadow) !== 0,
+      queue:
+        queueLength === 0
+          ? ""
+          : this.#text(unsigned(exports.subscriptionQueue(ref | 0)), queueLength),
+      sid: sidLength === 0 ? "" : this.#text(this.#field(ref, field.sidAddress), sidLength),
+      delivered: this.#field(ref, field.delivered),
+      max: this.#field(ref, field.max),
+      isShadow,
     };
   }
 
@@ -88,9 +110,22 @@ export class SubscriptionReader {
     return unsigned(handle) as SubscriptionRef;
   }
 
+  /** Whether the last subscription of a page still exists. Its memory may have been reused. */
+  #exists(slot: SlotIndex, last: SubscriptionDetail): boolean {
+    const key = this.#linkKeys.get(last);
+    if (key === undefined) {
+      return this.find(slot, last.sid) === last.ref;
+    }
+    const start = this.#stage.allocate(key.length);
+    this.#stage.put(start, key);
+    const handle = this.#exports.findSubscription(slot, start | 0, key.length);
+    this.#stage.clear();
+    return unsigned(handle) === last.ref;
+  }
+
   pageOf(slot: SlotIndex, { after, listed, max }: SubscriptionPage): readonly SubscriptionDetail[] {
     const exports = this.#exports;
-    const isThere = after !== null && this.find(slot, after.sid) === after.ref;
+    const isThere = after !== null && this.#exists(slot, after);
     const details: SubscriptionDetail[] = [];
     // If the last listed subscription was removed, start from the first and skip the others that
     // were already listed.
@@ -105,8 +140,13 @@ export class SubscriptionReader {
       if (left > 0) {
         left--;
       } else {
-        details.push(this.describe(unsigned(ref) as SubscriptionRef));
+        details.push(this.#describe(unsigned(ref) as SubscriptionRef, slot, false, false));
       }
+    }
+    const last = details.at(-1);
+    if (last?.sid === "") {
+      const key = this.#field(last.ref, field.sidAddress);
+      this.#linkKeys.set(last, this.#bytes.slice(key, key + linkKeyBytes));
     }
     return details;
   }

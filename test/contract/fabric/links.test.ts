@@ -5,7 +5,7 @@ import { beforeEach, expect, test } from "bun:test";
 import { standbyGroupOfLeaf } from "../../../src/broker/leaving/kept-inboxes.ts";
 import { standbyGroup } from "../../../src/subjects/reserved.ts";
 import { interestSource } from "../../../src/wasm/fabric.ts";
-import { noSlot } from "../../../src/wasm/fabric-handles.ts";
+import { noSlot, type SubscriptionDetail } from "../../../src/wasm/fabric-handles.ts";
 import {
   type LinkKind,
   type LinkOptions,
@@ -60,6 +60,30 @@ describeFabrics("links", ({ create }) => {
     const client = here.client();
     client.send("PUB a 2\r\nhi\r\nPUB a back 2\r\nhi\r\nPUB b.c 1\r\nx\r\n");
     expect(other.received()).toBe("RMSG A a 2\r\nhi\r\nRMSG A a back 2\r\nhi\r\n");
+  });
+
+  test("a link's interest is listed in pages, although earlier entries are removed meanwhile", () => {
+    const { account, fabric } = here;
+    const other = link(route);
+    const subjects = Array.from({ length: 10 }, (_, at) => `é.${at}`);
+    for (const [at, subject] of subjects.entries()) {
+      want(other, subject, at % 2 === 0 ? "" : "q");
+    }
+    const listed: SubscriptionDetail[] = [];
+    const next = (): readonly SubscriptionDetail[] =>
+      fabric.subscriptionsOf(other.slot, {
+        after: listed.at(-1) ?? null,
+        listed: listed.length,
+        max: 3,
+      });
+    listed.push(...next());
+    listed.push(...next());
+    for (const subject of ["é.0", "é.2"]) {
+      fabric.links.unsubscribe({ link: other.slot, account, subject, queue: "", cluster: "" });
+    }
+    listed.push(...next());
+    listed.push(...next());
+    expect([listed.map(({ subject }) => subject), next()]).toEqual([subjects, []]);
   });
 
   test("an account's traffic is also counted by the kind of link", () => {
