@@ -5,17 +5,29 @@ import { withoutLoneSurrogates } from "./json-surrogates.ts";
 
 const escaped = /[<>&\u2028\u2029]/g;
 const longNumber = /\d{16}/;
+const longNumbers = /\d{16,}/g;
 const maxInt64 = 2n ** 63n - 1n;
 
 /** Keys whose value is undefined are left out. With an indent, one member per line. */
 export function goJson(value: unknown, indent = ""): string {
   const plain = JSON.stringify(value, null, indent);
-  // JSON.stringify may have rounded a large integer. One expression for both forms would take six
-  // times as long.
-  const mayBeRounded = longNumber.test(plain) || plain.includes("e+");
-  const text = mayBeRounded ? JSON.stringify(value, asInt64, indent) : plain;
+  const text = mayBeRounded(plain) ? JSON.stringify(value, asInt64, indent) : plain;
   // In JSON these characters can only occur inside strings, so replacing them everywhere is safe.
   return withoutLoneSurrogates(text).replace(escaped, escapeOf);
+}
+
+/**
+ * Whether JSON.stringify may have rounded a large integer. Digits that are not the text of a double
+ * come from a string or an exact integer.
+ */
+function mayBeRounded(json: string): boolean {
+  const isRounded = (digits: string): boolean =>
+    !Number.isSafeInteger(Number(digits)) && `${Number(digits)}` === digits;
+  // One expression for both forms would take six times as long.
+  return (
+    json.includes("e+") ||
+    (longNumber.test(json) && (json.match(longNumbers) ?? []).some(isRounded))
+  );
 }
 
 /**

@@ -5,28 +5,45 @@ import { required, unreachable } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import { goJson } from "./go-json.ts";
 
+/**
+ * Consecutive items of a list are serialized together, because a piece has a fixed cost. A batch
+ * has about `batchLength` characters, judging by the previous one, and at most `maxBatchItems`.
+ */
+const batchLength = 8192;
+const maxBatchItems = 64;
+
+/** What `GradualList.reader` returns after the last item. */
+const endOfList = Symbol("end of list");
+
 export class GradualList<Item> {
+  readonly itemsPerStep: number;
   readonly #items: Iterable<Item>;
   readonly #make: (item: Item) => unknown;
 
   /**
    * `make` is called once per item, possibly in a later turn, so it sees the state at that time. It
-   * returns undefined to omit the item.
+   * returns undefined to omit the item. `itemsPerStep` is for items that always take little time.
    */
-  constructor(items: Iterable<Item>, make: (item: Item) => unknown) {
+  constructor(items: Iterable<Item>, make: (item: Item) => unknown, itemsPerStep = 1) {
+    this.itemsPerStep = itemsPerStep;
     this.#items = items;
     this.#make = make;
   }
 
-  *[Symbol.iterator](): Generator<unknown> {
-    for (const item of this.#items) {
-      yield this.#make(item);
-    }
+  /** Returns a function that makes the next item. That is cheaper than resuming a generator. */
+  reader(): () => unknown {
+    const items = this.#items[Symbol.iterator]();
+    return () => {
+      const item = items.next();
+      return item.done === true ? endOfList : this.#make(item.value);
+    };
   }
 
   /** Builds the whole list at once, for JSON.stringify. */
   toJSON(): readonly unknown[] {
-    return [...this].filter((member) => member !== undefined);
+    return Array.from(this.#items, (item) => this.#make(item)).filter(
+      (member) => member !== undefined,
+    );
   }
 }
 
@@ -79,8 +96,8 @@ function isMadeLater(value: unknown): boolean {
 }
 
 /**
- * Yields the same text as `goJson`, in pieces of at most one list element. Yields "" while a value
- * is being computed.
+ * Yields the same text as `goJson`, in pieces of at most one batch of list items. Yields "" while a
+ * value is being computed.
  */
 export function* jsonPieces(value: unknown, indent = ""): Generator<string> {
   const writer = new JsonWriter(indent);
@@ -98,7 +115,11 @@ interface Container {
 
 interface OpenList extends Container {
   readonly kind: "list";
-  readonly items: Iterator<unknown>;
+  readonly next: () => unknown;
+  readonly itemsPerStep: number;
+  /** The items that have been made, but not written. */
+  batch: unknown[];
+  batchItems: number;
 }
 
 interface OpenObject extends Container {
@@ -142,7 +163,17 @@ class JsonWriter {
       return "";
     }
     if (value instanceof GradualList) {
-      this.#open.push({ kind: "list", depth, isEmpty: true, items: value[Symbol.iterator]() });
+      const { itemsPerStep } = value;
+      const next = value.reader();
+      this.#open.push({
+        kind: "list",
+        depth,
+        isEmpty: true,
+        next,
+        itemsPerStep,
+        batch: [],
+        batchItems: 1,
+      });
       return "[";
     }
     const members = value as OpenObject["value"];
@@ -175,15 +206,33 @@ class JsonWriter {
     return this.begin(part.value, depth);
   }
 
+  /** Makes the next items. The batch is written when it is full, or before a lazy item. */
   #continueList(list: OpenList): string {
-    const item = list.items.next();
-    if (item.done === true) {
-      return this.#close(list, "]");
+    for (let left = list.itemsPerStep; left > 0; left--) {
+      const item = list.next();
+      if (item === endOfList) {
+        return this.#writeBatch(list) + this.#close(list, "]");
+      }
+      if (isGradual(item)) {
+        return this.#writeBatch(list) + this.#separator(list) + this.begin(item, list.depth + 1);
+      }
+      if (item !== undefined && list.batch.push(item) >= list.batchItems) {
+        return this.#writeBatch(list);
+      }
     }
-    if (item.value === undefined) {
+    return "";
+  }
+
+  #writeBatch(list: OpenList): string {
+    const { batch } = list;
+    if (batch.length === 0) {
       return "";
     }
-    return this.#separator(list) + this.begin(item.value, list.depth + 1);
+    list.batch = [];
+    const text = this.#members(list, batch);
+    const fitting = Math.floor((batch.length * batchLength) / text.length);
+    list.batchItems = Math.max(1, Math.min(fitting, 2 * list.batchItems, maxBatchItems));
+    return text;
   }
 
   /** Writes the members up to the next lazy one, and begins that. */
@@ -205,9 +254,10 @@ class JsonWriter {
     return text + this.#separator(object) + goJson(key) + colon + this.begin(value[key], depth + 1);
   }
 
-  #members(object: OpenObject, plain: object): string {
-    const text = this.#plain(plain, object.depth);
-    return this.#separator(object) + this.#unwrap(text, object.depth, 1);
+  /** Adds the members of a plain object, or the items of an array, to the container. */
+  #members(container: Container, plain: object): string {
+    const text = this.#plain(plain, container.depth);
+    return this.#separator(container) + this.#unwrap(text, container.depth, 1);
   }
 
   /** Serializing the value inside `depth` lists is faster than indenting its lines afterwards. */

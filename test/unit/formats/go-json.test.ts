@@ -31,3 +31,15 @@ test("maps are sorted by key", () => {
     "zone",
   ]);
 });
+
+test("a large double keeps all its digits, also beside exact integers and strings of digits", () => {
+  const exact = JSON.rawJSON("18446744073709551615");
+  expect(goJson([exact, "12345678901234567891", 2 ** 53 - 1])).toBe(
+    '[18446744073709551615,"12345678901234567891",9007199254740991]',
+  );
+  for (let power = 53; power < 63; power++) {
+    const large = 2 ** power + 2 ** (power - 52);
+    expect(goJson([exact, -large])).toBe(`[18446744073709551615,-${BigInt(large)}]`);
+  }
+  expect(goJson([2 ** 64, 1e30])).toBe("[9223372036854775807,9223372036854775807]");
+});

@@ -82,3 +82,30 @@ test("any document has the same text when parts of it are lazy", () => {
     { seed: 1, numRuns: 200 },
   );
 });
+
+test("a long list has the same text, whichever of its items are lazy or omitted", () => {
+  const item = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constant(undefined));
+  const lists = fc.array(item, { maxLength: 100, size: "max" });
+  fc.assert(
+    fc.property(
+      lists,
+      fc.constantFrom("", "  "),
+      fc.constantFrom(1, 7),
+      (list, indent, perStep) => {
+        const pieces = jsonPieces({ list: new GradualList(list, lazy, perStep) }, indent);
+        const plain = { list: list.filter((one) => one !== undefined) };
+        expect([...pieces].join("")).toBe(goJson(plain, indent));
+      },
+    ),
+    { seed: 1, numRuns: 200 },
+  );
+});
+
+test("a piece has many small items, but only one large item", () => {
+  const maxItemsPerPiece = (length: number): number => {
+    const items = Array.from({ length: 200 }, () => `#${"x".repeat(length)}`);
+    const pieces = jsonPieces(new GradualList(items, String));
+    return Math.max(...pieces.map((piece) => piece.split("#").length - 1));
+  };
+  expect([10, 10_000].map(maxItemsPerPiece)).toEqual([64, 1]);
+});
