@@ -13,7 +13,7 @@ export async function prefetch(path: string, position: number, length: number): 
     for (let done = 0; done < length; ) {
       const wanted = Math.min(discardBytes, length - done);
       const count = await fileCall("read", descriptor, discard, 0, wanted, position + done);
-      done = count === 0 ? length : done + count;
+      done = count < wanted ? length : done + count;
     }
   } finally {
     await fileCall("close", descriptor);

@@ -30,6 +30,11 @@ const firstPassMillis = 3000;
  */
 const minPauseMillis = 10_000;
 const maxPauseMillis = 6 * 60 * 60 * 1000;
+/**
+ * The pause is at least this long for each file, because opening many small files would keep an
+ * idle server busy.
+ */
+const pausePerFileMillis = 1000;
 const saveEveryMillis = 30_000;
 /** Replica comparisons hash each message, and may read this share of the rate. */
 const comparisonShare = 1 / 8;
@@ -157,7 +162,9 @@ export class Scrubber {
     const targets = [...this.#targets]
       .filter(({ log }) => log.directory >= directory)
       .sort((one, other) => (one.log.directory < other.log.directory ? -1 : 1));
+    let files = 0;
     for (const target of targets) {
+      files += target.log.list.segments.length;
       yield* this.#scrub(target, target.log.directory === directory ? segment : 0);
     }
     this.status.passes++;
@@ -165,7 +172,9 @@ export class Scrubber {
     this.#position = null;
     this.#savePosition();
     const pause = (clock.monotonicMillis() - started) ** 2 / minPauseMillis;
-    this.#stepAfter(Math.min(maxPauseMillis, Math.max(minPauseMillis, pause)));
+    this.#stepAfter(
+      Math.min(maxPauseMillis, Math.max(minPauseMillis, pause, files * pausePerFileMillis)),
+    );
   }
 
   *#scrub(target: ScrubTarget, from: number): Scrubbing {

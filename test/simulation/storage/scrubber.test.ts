@@ -170,6 +170,19 @@ test("a pass keeps to its rate and resumes after a restart", async () => {
   expect(total).toBeWithin(count * bodyLength, (count + 2) * bodyLength);
 });
 
+test("the pause after a pass grows with the number of files", async () => {
+  const stage = new Stage();
+  await stage.fill(2000);
+  await stage.restart();
+  const passes = (): number => stage.stores.status.scrub?.passes ?? 0;
+  await stage.time.until(() => passes() === 1);
+  const endedMillis = stage.time.monotonicMillis();
+  await stage.time.until(() => passes() === 2);
+  const files = stage.segments.length;
+  expect(files).toBeGreaterThan(30);
+  expect(stage.time.monotonicMillis() - endedMillis).toBeWithin(files * 1000, files * 1100);
+});
+
 test("the scrubber reads nothing until its prefetch has ended", async () => {
   const stage = new Stage();
   await stage.fill();
