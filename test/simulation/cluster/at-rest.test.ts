@@ -2,6 +2,7 @@
 // notice a failure in time.
 
 import { expect, spyOn, test } from "bun:test";
+import { UnassignedStreams } from "../../../src/jetstream/control/hosting/unassigned-streams.ts";
 import { Announcements } from "../../../src/jetstream/meta-group/former-identities.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { ConfiguredServers, ip, monitorPort } from "./configured-servers.ts";
@@ -93,6 +94,28 @@ test("a cluster at rest plans no transfers, and reviews its members only once on
   servers.simulation.network.cut(ip(1), ip(2));
   await servers.run(5000);
   expect(voterReviews).toHaveBeenCalled();
+});
+
+test("many streams are checked against their assignments rarely, but soon after a change", async () => {
+  const servers = await restingCluster();
+  const client = servers.client(0);
+  const create = (name: string): Promise<unknown> =>
+    client.request(`$JS.API.STREAM.CREATE.${name}`, JSON.stringify({ name, storage: "memory" }));
+  for (let batch = 0; batch < 10; batch++) {
+    await servers.finish(
+      Promise.all(Array.from({ length: 36 }, (_, at) => create(`m${batch}-${at}`))),
+    );
+  }
+  await servers.run(2000);
+  using rechecks = spyOn(UnassignedStreams.prototype, "recheck");
+  await servers.run(12_000);
+  expect(rechecks.mock.calls.length).toBeWithin(3 * all.length, 5 * all.length);
+  for (const name of ["a", "b", "c"]) {
+    rechecks.mockClear();
+    await servers.finish(create(name));
+    await servers.run(1500);
+    expect(new Set(rechecks.mock.contexts).size).toBe(all.length);
+  }
 });
 
 test("a server is found silent two seconds after its last heartbeat, whenever it fails", async () => {

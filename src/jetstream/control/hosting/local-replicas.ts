@@ -62,6 +62,12 @@ const campaignDelayMillis = 40;
 const campaignRetryMillis = 100;
 const campaignAttempts = 10;
 
+/**
+ * The search for unassigned streams runs in the round after a change of the meta state. Otherwise
+ * it visits this many streams per round on average.
+ */
+const maxRechecksPerRound = 50;
+
 export class LocalReplicas implements ReplicaHost {
   readonly unassigned: UnassignedStreams;
   readonly #transfer: LeadershipTransfer;
@@ -69,6 +75,7 @@ export class LocalReplicas implements ReplicaHost {
   readonly #registry: ReplicaRegistry;
   readonly #startNanos: bigint;
   #isMaintaining = false;
+  #roundsSinceRecheck = 0;
 
   constructor(deps: LocalReplicasDeps, transfer: LeadershipTransfer) {
     this.#deps = deps;
@@ -294,6 +301,7 @@ export class LocalReplicas implements ReplicaHost {
 
   /** The assignments of these groups changed; null is all groups. */
   assignmentsChanged(groups: Iterable<string> | null): void {
+    this.#roundsSinceRecheck = Number.POSITIVE_INFINITY;
     const { meta, replicator } = this.#deps.service();
     const ids =
       groups === null
@@ -409,7 +417,11 @@ export class LocalReplicas implements ReplicaHost {
 
   /** Call about once a second. */
   maintain(): void {
-    this.unassigned.recheck();
+    this.#roundsSinceRecheck += 1;
+    if (this.#roundsSinceRecheck * maxRechecksPerRound >= this.#registry.all.size) {
+      this.#roundsSinceRecheck = 0;
+      this.unassigned.recheck();
+    }
     if (!this.#isMaintaining) {
       this.#isMaintaining = true;
       this.#registry.inTurns(this.#maintainEach());
@@ -428,7 +440,9 @@ export class LocalReplicas implements ReplicaHost {
           this.#registry.remove(replica);
         }
       }
-      yield;
+      if (state.kind !== "standalone") {
+        yield;
+      }
     }
     yield* this.#registry.pulls.endRound();
     this.#isMaintaining = false;
