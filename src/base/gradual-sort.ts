@@ -1,9 +1,18 @@
 // Sorts a large array incrementally with a merge sort that yields between batches.
 
 import type { Gradual } from "./gradual.ts";
+import { compareText, isAscii } from "./text.ts";
 
 /** Sorting this many items takes less than a millisecond. */
 const sortBatchSize = 500;
+/** The same for texts, if no comparison has to call a function. */
+const maxTextsAtOnce = 2000;
+
+/** Like `sorted` with `compareText`. */
+export function* sortedTexts(texts: readonly string[]): Gradual<string[]> {
+  const isNative = texts.length <= maxTextsAtOnce && isAscii(texts.join(""));
+  return isNative ? texts.toSorted() : yield* sorted(texts, compareText);
+}
 
 /** Returns a new sorted array, like toSorted(). */
 export function* sorted<Item>(

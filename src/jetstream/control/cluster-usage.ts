@@ -90,28 +90,35 @@ export class ClusterUsage implements Disposable {
   of(account: AccountAssets, streams: readonly StreamConfig[]): AccountUsage {
     const usage = sumOf([this.#here(account), ...this.#others(account.name)]);
     const { granted } = account.resources;
-    const shown = (
-      tier: TierUsage,
-      some: readonly StreamConfig[],
-    ): Omit<AccountUsage, "limits"> => ({
+    const shown = (tier: TierUsage, reserved: Reservations): Omit<AccountUsage, "limits"> => ({
       memory: tier.memory,
       storage: tier.storage,
       // See `consumersChanged`. Clients that validate replies reject a negative count.
       consumers: Math.max(0, tier.consumers),
-      reservedMemory: reservedOf(some, "memory"),
-      reservedStorage: reservedOf(some, "file"),
-      streams: some.length,
+      reservedMemory: reserved.memory,
+      reservedStorage: reserved.file,
+      streams: reserved.streams,
     });
-    const byReplicas = Map.groupBy(streams, ({ replicas }) => replicas);
+    const all = noReservations();
+    const byReplicas = new Map<number, Reservations>();
+    for (const config of streams) {
+      const bytes = reservedBytesOf(config);
+      reserve(all, config.storage, bytes);
+      reserve(
+        byReplicas.getOrInsertComputed(config.replicas, noReservations),
+        config.storage,
+        bytes,
+      );
+    }
     const tiers = new Set([...Object.keys(usage).map(Number), ...byReplicas.keys()]);
     const byTier = new Map(
       Array.from(tiers, (replicas) => [
         `R${replicas}`,
-        shown(usage[replicas] ?? noUsage, byReplicas.get(replicas) ?? []),
+        shown(usage[replicas] ?? noUsage, byReplicas.get(replicas) ?? noReservations()),
       ]),
     );
     const total = Object.values(usage).reduce(added, noUsage);
-    return { ...shown(total, streams), limits: granted, byTier };
+    return { ...shown(total, all), limits: granted, byTier };
   }
 
   /** The bytes that streams of one storage type use on a server. */
@@ -185,7 +192,7 @@ export class ClusterUsage implements Disposable {
         known.bytes !== localBytesOf(stream.access.store) ||
         known.consumers !== this.#countedConsumers(stream) ||
         known.otherTiers.length !== otherTiers.length ||
-        known.otherTiers.some((tier, at) => tier !== otherTiers[at])
+        (otherTiers.length > 0 && known.otherTiers.some((tier, at) => tier !== otherTiers[at]))
       ) {
         return false;
       }
@@ -315,10 +322,20 @@ function isSameUsage(one: Usage, other: Usage): boolean {
   );
 }
 
-function reservedOf(streams: readonly StreamConfig[], storage: Storage): number {
-  return streams
-    .filter((one) => one.storage === storage)
-    .reduce((sum, one) => sum + reservedBytesOf(one), 0);
+/** The number of some streams, and the bytes that they reserve. */
+interface Reservations extends Record<Storage, number> {
+  streams: number;
+}
+
+function noReservations(): Reservations {
+  return { streams: 0, memory: 0, file: 0 };
+}
+
+function reserve(sum: Reservations, storage: Storage, bytes: number): void {
+  sum.streams += 1;
+  if (bytes > 0) {
+    sum[storage] += bytes;
+  }
 }
 
 function readUsage(value: unknown): Usage {

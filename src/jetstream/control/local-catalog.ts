@@ -1,9 +1,8 @@
 // Implements the stream catalog of a standalone server: every stream is on this server, and its
 // account's files are the only record of it.
 
-import type { Gradual } from "../../base/gradual.ts";
-import { sorted } from "../../base/gradual-sort.ts";
-import { compareText } from "../../base/text.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { sortedTexts } from "../../base/gradual-sort.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
@@ -90,9 +89,8 @@ export class LocalCatalog implements StreamCatalog {
   }
 
   configs(account: string): readonly StreamConfig[] {
-    return [...(this.#context().account(account)?.streams() ?? [])].map(
-      ({ access }) => access.config,
-    );
+    const streams = [...(this.#context().account(account)?.streams() ?? [])];
+    return streams.map(({ access }) => access.config);
   }
 
   *names(account: ApiAccount, subject: string): Gradual<readonly string[]> {
@@ -108,7 +106,10 @@ export class LocalCatalog implements StreamCatalog {
     limit: number,
     onPage: (page: StreamPage) => void,
   ): void {
-    const all = names.flatMap((name) => account.stream(name) ?? []);
+    const all = names
+      .values()
+      .map((name) => account.stream(name))
+      .filter((stream) => stream !== null);
     const { online, missing, offline } = pageOf(all, limit, ({ access }) => access.name);
     onPage({
       // The reply is built over several turns, during which a stream may be deleted.
@@ -152,14 +153,11 @@ export function* namesWithSubject(
   configs: readonly StreamConfig[],
   subject: string,
 ): Gradual<readonly string[]> {
-  const found: string[] = [];
-  for (const [at, { name, subjects }] of configs.entries()) {
-    if (subject === "" || subjects.some((own) => collide(subject, own))) {
+  const found = subject === "" ? configs.map(({ name }) => name) : [];
+  yield* forEachInBatches(subject === "" ? [] : configs, filterBatchSize, ({ name, subjects }) => {
+    if (subjects.some((own) => collide(subject, own))) {
       found.push(name);
     }
-    if (subject !== "" && (at + 1) % filterBatchSize === 0) {
-      yield;
-    }
-  }
-  return yield* sorted(found, compareText);
+  });
+  return yield* sortedTexts(found);
 }

@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
-import { sorted } from "../../../src/base/gradual-sort.ts";
+import { atOnce } from "../../../src/base/gradual.ts";
+import { sorted, sortedTexts } from "../../../src/base/gradual-sort.ts";
+import { compareText } from "../../../src/base/text.ts";
 
 test.each([0, 1, 500, 501, 12_000])(
   "%d items are sorted incrementally with the same result as a plain sort",
@@ -25,3 +27,15 @@ test.each([0, 1, 500, 501, 12_000])(
     expect(longest).toBeLessThan(8000);
   },
 );
+
+test("texts are sorted by their bytes, whatever their number", () => {
+  for (const count of [10, 3000]) {
+    for (const prefixes of [
+      ["b", "B", "a"],
+      ["😀", "\uffee", "a"],
+    ]) {
+      const texts = Array.from({ length: count }, (_, at) => `${prefixes[at % 3]}${at}`);
+      expect(atOnce(sortedTexts(texts))).toEqual(texts.toSorted(compareText));
+    }
+  }
+});

@@ -44,7 +44,8 @@ export function maxLocalBytesOf(config: StreamConfig): number {
  * size, and reserves nothing.
  */
 export function reservedBytesOf(config: StreamConfig): number {
-  return tierConfigOf(config)?.maxLocalBytes === 0 ? 0 : maxLocalBytesOf(config);
+  const maxLocalBytes = maxLocalBytesOf(config);
+  return maxLocalBytes > 0 && tierConfigOf(config)?.maxLocalBytes !== 0 ? maxLocalBytes : 0;
 }
 
 export function disablesTier(former: StreamConfig, wanted: StreamConfig): boolean {
