@@ -4,6 +4,7 @@
 import type { ImportsAndExports } from "../accounts/imports.ts";
 import type { AccountJwtStatus, AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
+import type { Gradual } from "../base/gradual.ts";
 import type { HistogramView } from "../base/histogram.ts";
 import type { LoadWindow } from "../base/load-history.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
@@ -132,7 +133,7 @@ export interface GatewayRecord {
    * Interest of one account, or of all with "". Inbound connections carry no interest, so their
    * accounts list no subscriptions.
    */
-  interest(account: string): readonly AccountInterest[];
+  interest(account: string): Gradual<readonly AccountInterest[]>;
 }
 
 export interface GatewaysView {
@@ -203,12 +204,15 @@ export interface ServerView extends SystemView {
   account(name: string): AccountDetail | undefined;
   /** All clients, or those with these connection ids. */
   openConnections(cids?: readonly number[]): Iterable<ConnectionRecord>;
+  /** The clients of one account. Null stands for a batch of other clients. */
+  openConnectionsIn(account: string): Iterable<ConnectionRecord | null>;
   /** Oldest first. */
   routes(): readonly RouteRecord[];
   /** Changes whenever a server gains its first route or loses its last. */
   routedServerChanges(): number;
-  /** Oldest first. */
-  leafnodes(): readonly LeafnodeRecord[];
+  /** Those of one account, or of all for "", oldest first. May be iterated over several turns. */
+  leafnodes(account?: string): Iterable<LeafnodeRecord>;
+  leafnodeCount(): number;
   /**
    * Servers and clusters that are known to be up, and that this server has no route or gateway to.
    */

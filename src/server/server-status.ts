@@ -5,11 +5,11 @@ import type { Account } from "../accounts/account.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import type { AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
+import { forEachInBatches, type Gradual } from "../base/gradual.ts";
 import type { LoadWindow } from "../base/load-history.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { SchedulerStatus } from "../base/scheduler.ts";
-import type { Broker } from "../broker/broker.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -54,11 +54,12 @@ import type {
   ProcessStats,
   RequesterDetails,
   ServerIdentity,
+  Traffic,
   TrafficStats,
 } from "../system/server-stats.ts";
 import type { GatewayStatus } from "../system/system-view.ts";
 import type { InterestStatistics } from "../wasm/fabric.ts";
-import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric-handles.ts";
+import type { AccountIndex, SlotIndex, SubscriptionDetail } from "../wasm/fabric-handles.ts";
 import { type LinkKind, linkKind } from "../wasm/fabric-links.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
@@ -70,6 +71,8 @@ import type { ServerParts } from "./service.ts";
 
 /** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 256;
+/** Number of clients of other accounts that a scan skips at a time. */
+const skipBatchSize = 100;
 
 /** Server state that changes at run time, and so is read again on every use. */
 export interface RunningState extends ServerParts {
@@ -258,7 +261,30 @@ export class ServerStatus implements ServerView {
     const gateways = this.#from.links?.gateways;
     return gateways === undefined || gateways.port === 0
       ? null
-      : gatewayStatus(gateways, this.#from.broker, () => this.accountNames());
+      : gatewayStatus(gateways, (gateway, account) => this.#interestOf(gateway, account));
+  }
+
+  *#interestOf(gateway: GatewaySession, wanted: string): Gradual<readonly AccountInterest[]> {
+    const { broker } = this.#from;
+    if (!gateway.isDialled) {
+      const names = this.accountNames().filter((name) => wanted === "" || name === wanted);
+      return names.map((name) => ({ name, subscriptions: [] }));
+    }
+    const only = broker.indexOf(wanted);
+    const byAccount = new Map<
+      AccountIndex,
+      { name: string; subscriptions: SubscriptionRecord[] }
+    >();
+    const add = (account: AccountIndex): { name: string; subscriptions: SubscriptionRecord[] } => ({
+      name: broker.nameOf(account) ?? "",
+      subscriptions: [],
+    });
+    yield* forEachInBatches(this.#subscriptionsOf(gateway.connection.cid), listBatchSize, (one) => {
+      if (wanted === "" || one.account === only) {
+        byAccount.getOrInsertComputed(one.account, add).subscriptions.push(one);
+      }
+    });
+    return [...byAccount.values()];
   }
 
   gatewayConnections(): readonly GatewayStatus[] {
@@ -306,7 +332,11 @@ export class ServerStatus implements ServerView {
       // Counted lazily: there may be very many accounts, and these stats are requested for every
       // event.
       get accounts(): number {
-        return [...engine.accounts].filter(({ isEnabled }) => isEnabled).length;
+        let count = 0;
+        for (const account of engine.accounts) {
+          count += account.isEnabled ? 1 : 0;
+        }
+        return count;
       },
       replicated: engine.cluster?.groupCount ?? 0,
       get metaGroup(): object | null {
@@ -327,7 +357,7 @@ export class ServerStatus implements ServerView {
   }
 
   accountTraffic(name: string): AccountTraffic | undefined {
-    const { broker, accounts } = this.#from;
+    const { broker, accounts, links } = this.#from;
     const account = accounts.find(name);
     if (!account?.isOpen) {
       return undefined;
@@ -337,17 +367,22 @@ export class ServerStatus implements ServerView {
       name,
       nameTag: account.options.token?.name || name,
       connections: account.connections,
-      leafnodes: this.#from.links?.leafnodes.leafnodes.countOf(account) ?? 0,
+      leafnodes: links?.leafnodes.leafnodes.countOf(account) ?? 0,
       subscriptions: counters.subscriptions,
       received: { messages: counters.inMessages, bytes: counters.inBytes },
       sent: { messages: counters.outMessages, bytes: counters.outBytes },
       slowConsumers: broker.slowConsumersIn(name),
-      // A response that is written over several turns may outlive the account.
-      carriedBy: (links) =>
-        (account.isOpen ? linkKinds[links] : [])
-          .map((kind) => broker.fabric.linkCounters(account.index, kind))
-          .reduce(withTraffic, noTraffic),
+      carriedBy: links === null ? undefined : (group) => this.#carriedBy(account, group),
     };
+  }
+
+  #carriedBy(account: Account, group: LinkGroup): Traffic {
+    let traffic = noTraffic;
+    // A response that is written over several turns may outlive the account.
+    for (const kind of account.isOpen ? linkKinds[group] : []) {
+      traffic = withTraffic(traffic, this.#from.broker.fabric.linkCounters(account.index, kind));
+    }
+    return traffic;
   }
 
   account(name: string): AccountDetail | undefined {
@@ -387,6 +422,17 @@ export class ServerStatus implements ServerView {
     }
   }
 
+  *openConnectionsIn(name: string): Iterable<ConnectionRecord | null> {
+    let skipped = 0;
+    for (const { session } of this.#from.broker.connections.clients) {
+      if (session.account.name === name) {
+        yield session.record();
+      } else if (++skipped % skipBatchSize === 0) {
+        yield null;
+      }
+    }
+  }
+
   routedServerChanges(): number {
     return this.#from.links?.cluster.serverChanges ?? 0;
   }
@@ -411,13 +457,23 @@ export class ServerStatus implements ServerView {
     }));
   }
 
-  leafnodes(): readonly LeafnodeRecord[] {
-    return Array.from(this.#from.links?.leafnodes.leafnodes.joined ?? [], (session) => ({
-      connection: session.record(),
-      isSpoke: session.isSpoke,
-      isIsolated: session.isIsolated,
-      compression: session.compression?.agreed ?? "off",
-    }));
+  *leafnodes(account = ""): Iterable<LeafnodeRecord> {
+    const { accounts, links } = this.#from;
+    const all = links?.leafnodes.leafnodes;
+    const sessions = account === "" ? all?.joined : all?.of(accounts.find(account) ?? null);
+    // The iterator skips a link that has left meanwhile, whose slot is closed.
+    for (const session of sessions ?? []) {
+      yield {
+        connection: session.record(),
+        isSpoke: session.isSpoke,
+        isIsolated: session.isIsolated,
+        compression: session.compression?.agreed ?? "off",
+      };
+    }
+  }
+
+  leafnodeCount(): number {
+    return this.#from.links?.leafnodes.leafnodes.count ?? 0;
   }
 
   operatorsExpiry(): string | null {
@@ -520,7 +576,7 @@ export class ServerStatus implements ServerView {
     return { [Symbol.iterator]: () => this.#subscriptionsOf(connection.id) };
   }
 
-  *#subscriptionsOf(id: number): Generator<SubscriptionRecord> {
+  *#subscriptionsOf(id: number): Generator<SubscriptionDetail> {
     const { connections, fabric } = this.#from.broker;
     let after: SubscriptionDetail | null = null;
     let listed = 0;
@@ -542,16 +598,16 @@ export class ServerStatus implements ServerView {
    * A queue group's weight on a link is not a message limit. Route interest has no sid, so tools
    * identify it by the words of its RS+ line.
    */
-  #remoteInterest(detail: SubscriptionDetail): SubscriptionRecord {
+  #remoteInterest(detail: SubscriptionDetail): SubscriptionDetail {
     const { broker } = this.#from;
     const session = broker.connections.at(detail.slot)?.session;
     if (session?.kind !== "route") {
-      return { ...detail, max: 0 };
+      return detail.max === 0 ? detail : { ...detail, max: 0 };
     }
     const { account, subject, queue } = detail;
     const isOwn = session.account !== null;
-    const words = ["R", isOwn ? "" : (broker.nameOf(account) ?? ""), subject, queue];
-    return { ...detail, max: 0, sid: words.filter((word) => word !== "").join(" ") };
+    const name = isOwn ? "" : (broker.nameOf(account) ?? "");
+    return { ...detail, max: 0, sid: `R ${name && `${name} `}${subject}${queue && ` ${queue}`}` };
   }
 
   interest(): InterestStatistics {
@@ -570,7 +626,9 @@ export class ServerStatus implements ServerView {
     const { broker } = this.#from;
     const index = broker.indexOf(account);
     if (index !== undefined) {
-      for (const detail of broker.fabric.subscriptionsIn(index, limit)) {
+      // The search ends early only when it has reached its limit.
+      const max = Math.min(limit, broker.fabric.accountCounters(index).subscriptions);
+      for (const detail of broker.fabric.subscriptionsIn(index, max)) {
         yield this.#interestStats(detail);
       }
     }
@@ -623,8 +681,7 @@ export class ServerStatus implements ServerView {
  */
 function gatewayStatus(
   gateways: Gateways,
-  broker: Broker,
-  accounts: () => readonly string[],
+  interestOf: (gateway: GatewaySession, account: string) => Gradual<readonly AccountInterest[]>,
 ): GatewaysView {
   const { mesh, port, host, name } = gateways;
   const recordOf = (gateway: GatewaySession): GatewayRecord => ({
@@ -633,12 +690,7 @@ function gatewayStatus(
     cluster: gateway.cluster,
     serverId: gateway.info.serverId,
     isConfigured: gateway.isDialled && mesh.clusterNamed(gateway.cluster)?.isConfigured === true,
-    interest: (account) =>
-      gateway.isDialled
-        ? interestOf(gateway, broker, account)
-        : accounts()
-            .filter((one) => account === "" || one === account)
-            .map((one) => ({ name: one, subscriptions: [] })),
+    interest: (account) => interestOf(gateway, account),
   });
   return {
     name,
@@ -648,15 +700,4 @@ function gatewayStatus(
     inbound: mesh.inbound.map(recordOf),
     urlsOf: (cluster) => mesh.clusterNamed(cluster)?.urls ?? [],
   };
-}
-
-function interestOf(
-  { connection }: GatewaySession,
-  broker: Broker,
-  wanted: string,
-): readonly AccountInterest[] {
-  const all = broker.fabric.subscriptionsOf(connection.slot).filter(({ isShadow }) => !isShadow);
-  return [...Map.groupBy(all, ({ account }) => broker.nameOf(account) ?? "")]
-    .filter(([name]) => wanted === "" || name === wanted)
-    .map(([name, subscriptions]) => ({ name, subscriptions }));
 }

@@ -5,11 +5,12 @@ import { globalAccountName } from "../accounts/account-registry.ts";
 import { PendingTable } from "../base/pending-table.ts";
 import { Timer } from "../base/timer.ts";
 import type { MessageCount } from "../broker/connection/connection-record.ts";
+import { noTraffic } from "../broker/connection/link-share.ts";
 import { goJson } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
 import { accountField } from "../protocol/account-field.ts";
 import type { SystemParts } from "./replies.ts";
-import type { AccountTraffic, LinkGroup } from "./server-stats.ts";
+import type { AccountTraffic } from "./server-stats.ts";
 
 const heartbeatMillis = 30_000;
 /** Gives the subscriptions of a new server time to arrive, and serves several servers at once. */
@@ -89,6 +90,9 @@ export class AccountCounts implements Disposable {
 
 /** Shared by the events and the account monitoring endpoints. */
 export function accountCountBody(traffic: AccountTraffic): object {
+  const gateways = traffic.carriedBy?.("gateways") ?? noTraffic;
+  const routes = traffic.carriedBy?.("routes") ?? noTraffic;
+  const leafs = traffic.carriedBy?.("leafs") ?? noTraffic;
   return {
     acc: traffic.name,
     name: traffic.nameTag,
@@ -96,8 +100,8 @@ export function accountCountBody(traffic: AccountTraffic): object {
     leafnodes: traffic.leafnodes,
     total_conns: traffic.connections + traffic.leafnodes,
     num_subscriptions: traffic.subscriptions,
-    sent: countWithLinks(traffic, "sent"),
-    received: countWithLinks(traffic, "received"),
+    sent: countWithLinks(traffic.sent, gateways.sent, routes.sent, leafs.sent),
+    received: countWithLinks(traffic.received, gateways.received, routes.received, leafs.received),
     slow_consumers: traffic.slowConsumers,
   };
 }
@@ -106,13 +110,17 @@ export function countOf(count: MessageCount): object {
   return { msgs: count.messages, bytes: count.bytes };
 }
 
-function countWithLinks(traffic: AccountTraffic, direction: "sent" | "received"): object {
-  const of = (links: LinkGroup): object =>
-    countOf(traffic.carriedBy?.(links)[direction] ?? { messages: 0, bytes: 0 });
+function countWithLinks(
+  all: MessageCount,
+  gateways: MessageCount,
+  routes: MessageCount,
+  leafs: MessageCount,
+): object {
   return {
-    ...countOf(traffic[direction]),
-    gateways: of("gateways"),
-    routes: of("routes"),
-    leafs: of("leafs"),
+    msgs: all.messages,
+    bytes: all.bytes,
+    gateways: countOf(gateways),
+    routes: countOf(routes),
+    leafs: countOf(leafs),
   };
 }

@@ -53,6 +53,8 @@ export interface TrafficStats {
   readonly pinnedFailures?: number;
 }
 
+export type Traffic = Pick<TrafficStats, "received" | "sent">;
+
 export type LinkGroup = "gateways" | "routes" | "leafs";
 
 export interface AccountTraffic
@@ -65,9 +67,9 @@ export interface AccountTraffic
   readonly leafnodes: number;
   /**
    * The part of `received` and `sent` that a group of links carried. It is read on demand, because
-   * few callers need it.
+   * few callers need it. A server without links omits it.
    */
-  readonly carriedBy?: (links: LinkGroup) => Pick<TrafficStats, "received" | "sent">;
+  readonly carriedBy?: ((links: LinkGroup) => Traffic) | undefined;
 }
 
 /** A subscription in an account. */

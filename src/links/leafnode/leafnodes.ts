@@ -23,7 +23,9 @@ export class Leafnodes<Link extends JoinedLink> {
   onLeft: ((link: Link) => void) | null = null;
   onMoveStep: ((link: Link, step: MoveStep) => void) | null = null;
   readonly #random: Random;
-  readonly #joined: Set<Link> = new Set();
+  /** Each link with the account that it has joined. */
+  readonly #joined: Map<Link, Account | null> = new Map();
+  readonly #byAccount: Map<Account | null, Set<Link>> = new Map();
   readonly #dialled: Set<Link> = new Set();
   readonly #toHubs: Set<Link> = new Set();
   readonly #loopSubjects: WeakMap<Account, string> = new WeakMap();
@@ -33,7 +35,16 @@ export class Leafnodes<Link extends JoinedLink> {
   }
 
   get joined(): Iterable<Link> {
-    return this.#joined;
+    return this.#joined.keys();
+  }
+
+  get count(): number {
+    return this.#joined.size;
+  }
+
+  /** Oldest first. */
+  of(account: Account | null): Iterable<Link> {
+    return this.#byAccount.get(account) ?? [];
   }
 
   /** The joined links that this server has dialled. */
@@ -46,7 +57,8 @@ export class Leafnodes<Link extends JoinedLink> {
   }
 
   join(session: Link): void {
-    this.#joined.add(session);
+    this.#joined.set(session, session.account);
+    this.#byAccount.getOrInsertComputed(session.account, () => new Set()).add(session);
     if (session.isSpoke) {
       this.#toHubs.add(session);
     }
@@ -57,6 +69,11 @@ export class Leafnodes<Link extends JoinedLink> {
   }
 
   leave(session: Link): void {
+    const account = this.#joined.get(session) ?? null;
+    const ofAccount = this.#byAccount.get(account);
+    if (ofAccount?.delete(session) && ofAccount.size === 0) {
+      this.#byAccount.delete(account);
+    }
     this.#joined.delete(session);
     this.#dialled.delete(session);
     this.#toHubs.delete(session);
@@ -64,11 +81,7 @@ export class Leafnodes<Link extends JoinedLink> {
   }
 
   countOf(account: Account): number {
-    let count = 0;
-    for (const session of this.#joined) {
-      count += session.account === account ? 1 : 0;
-    }
-    return count;
+    return this.#byAccount.get(account)?.size ?? 0;
   }
 
   /**
@@ -76,11 +89,10 @@ export class Leafnodes<Link extends JoinedLink> {
    * or configured twice.
    */
   twinOf(session: Link): Link | null {
-    for (const other of this.#joined) {
+    for (const other of this.of(session.account)) {
       const isTwin =
         other !== session &&
         !other.isDialled &&
-        other.account === session.account &&
         other.remoteAccount === session.remoteAccount &&
         other.remoteName === session.remoteName &&
         other.remoteCluster === session.remoteCluster;
@@ -96,11 +108,10 @@ export class Leafnodes<Link extends JoinedLink> {
    * which would form a loop.
    */
   isBelow({ remoteCluster, remoteName }: Link, account: Account): boolean {
-    return [...this.#joined].some(
+    return [...this.of(account)].some(
       (other) =>
         !other.isDialled &&
         !other.isSpoke &&
-        other.account === account &&
         (other.remoteCluster || other.remoteName) === (remoteCluster || remoteName),
     );
   }

@@ -1,5 +1,6 @@
 // Produces the metrics of accounts, clients and links to other servers.
 
+import { forEachInBatches } from "../../base/gradual.ts";
 import { maxOf } from "../../base/lists.ts";
 import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
@@ -15,6 +16,8 @@ interface Route {
   readonly connections: readonly ConnectionRecord[];
 }
 
+const scanBatchSize = 100;
+
 export function* connectionMetrics(scrape: Scrape): Generator<string> {
   yield* clientMetrics(scrape);
   if (scrape.options.accounts) {
@@ -29,9 +32,9 @@ export function* connectionMetrics(scrape: Scrape): Generator<string> {
 function* clientMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   // nats-server's /connz, from which the exporter takes these values, also lists leaf nodes.
-  const leafnodes = view.leafnodes().map(({ connection }) => connection);
+  const leafnodes = Iterator.from(view.leafnodes()).map(({ connection }) => connection);
   const { connections: clients, pacingReceivers = [] } = view.traffic();
-  const connections = clients + leafnodes.length;
+  const connections = clients + view.leafnodeCount();
   const help = "Number of client and leaf node connections";
   yield scrape.single(`${core}_connz_num_connections`, help, connections);
   yield scrape.single(`${core}_connz_total`, help, connections);
@@ -67,13 +70,13 @@ function* connectionTotals(
     value,
     sum: 0,
   }));
-  for (const list of lists) {
-    for (const connection of list) {
-      for (const total of totals) {
-        total.sum += total.value(connection) ?? 0;
-      }
-      yield "";
+  const add = (connection: ConnectionRecord): void => {
+    for (const total of totals) {
+      total.sum += total.value(connection) ?? 0;
     }
+  };
+  for (const list of lists) {
+    yield* forEachInBatches(list, scanBatchSize, add).map(() => "");
   }
   yield* totals.map(({ name, help, sum }) =>
     scrape.single(`${scrape.core}_connz_${name}`, help, sum),
@@ -222,9 +225,8 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
 
 function* leafnodeMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
-  const leafnodes = view.leafnodes();
   const help = "Number of connections to leaf nodes and hubs";
-  yield scrape.single(`${core}_leafz_conn_nodes_total`, help, leafnodes.length);
+  yield scrape.single(`${core}_leafz_conn_nodes_total`, help, view.leafnodeCount());
   yield* exposition.table<LeafnodeRecord>(
     `${core}_leafz_`,
     {
@@ -233,7 +235,7 @@ function* leafnodeMetrics(scrape: Scrape): Generator<string> {
       ...summed(traffic, (leafnode: LeafnodeRecord) => [leafnode.connection], "conn_"),
       conn_subscriptions_total: ["Subscriptions", (one) => one.connection.subscriptions],
     },
-    scrape.limited("leafnodes", leafnodes),
+    scrape.limited("leafnodes", view.leafnodes()),
     ({ connection: { account, address: ip, port, name } }) => {
       const peerLabels = { ip, port: String(port), name };
       return `${serverLabel},${labelled({ account, account_id: account, ...peerLabels })}`;

@@ -6,6 +6,8 @@ import { accountCountBody } from "../../system/account-counts.ts";
 import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { ServerView } from "../server-view.ts";
 
+const accountsPerStep = 16;
+
 export interface AccstatzOptions {
   /** Empty selects all accounts. */
   readonly accounts: readonly string[];
@@ -18,10 +20,14 @@ export function accstatz(view: ServerView, options: AccstatzOptions): object {
     server_id: view.identity().id,
     now: goTime(view.nowNanos()),
     // There may be tens of thousands of accounts.
-    account_statz: new GradualList(namesOf(view, options), (name) => {
-      const traffic = view.accountTraffic(name);
-      return traffic && isListed(traffic, options) ? accountCountBody(traffic) : undefined;
-    }),
+    account_statz: new GradualList(
+      namesOf(view, options),
+      (name) => {
+        const traffic = view.accountTraffic(name);
+        return traffic && isListed(traffic, options) ? accountCountBody(traffic) : undefined;
+      },
+      accountsPerStep,
+    ),
   };
 }
 

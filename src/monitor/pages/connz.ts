@@ -21,7 +21,7 @@ import type { PageResult } from "./page-result.ts";
 import { type Window, windowOf } from "./window.ts";
 
 const everySubject = ">";
-const gradualFrom = 1000;
+const gradualFrom = 200;
 const scanBatchSize = 100;
 
 export type SubscriptionListing = "none" | "names" | "detail";
@@ -100,8 +100,8 @@ export function eachConnection(
     ? undefined
     : [options.connectionId],
 ): Gradual<void> {
-  return forEachInBatches(ofState(view, options.state, cids), scanBatchSize, (connection) => {
-    if (isWanted(view, options, connection)) {
+  return forEachInBatches(ofState(view, options, cids), scanBatchSize, (connection) => {
+    if (connection !== null && isWanted(view, options, connection)) {
       visit(connection);
     }
   });
@@ -159,12 +159,15 @@ export function connzRefusal({ sort, state, filterSubject, account }: ConnzOptio
 
 function* ofState(
   view: ServerView,
-  state: ConnectionState,
+  { state, account }: ConnzOptions,
   cids?: readonly number[],
-): Iterable<Listed> {
+): Iterable<Listed | null> {
   if (state !== "closed") {
-    yield* view.openConnections(cids);
-    yield* view.leafnodes().map(({ connection }) => connection);
+    const isOfAccount = account !== "" && cids === undefined;
+    yield* isOfAccount ? view.openConnectionsIn(account) : view.openConnections(cids);
+    for (const { connection } of view.leafnodes(account)) {
+      yield connection;
+    }
   }
   if (state !== "open") {
     yield* view.closedConnections();
@@ -277,26 +280,27 @@ export function subscriptionLists(
   const count = isClosed(connection)
     ? connection.subscriptionList.length
     : connection.subscriptions;
-  const isLong = count > gradualFrom;
   if (listed === "names") {
-    return { subscriptions_list: formatList(list, isLong, ({ subject }) => subject) };
+    return { subscriptions_list: formatList(list, count, ({ subject }) => subject) };
   }
   const account = isClosed(connection) ? connection.account : "";
   const accountTag = account && (connection.token?.accountName || account);
   return {
-    subscriptions_list_detail: formatList(list, isLong, (subscription) =>
+    subscriptions_list_detail: formatList(list, count, (subscription) =>
       subscriptionBody(subscription, account, connection.id, accountTag),
     ),
   };
 }
 
 /** One connection may have a million subscriptions, so a long list is written over many turns. */
-function formatList<Item>(
+export function formatList<Item>(
   list: Iterable<Item>,
-  isLong: boolean,
+  count: number,
   make: (item: Item) => unknown,
 ): unknown {
-  return isLong ? new GradualList(list, make) : omitEmpty(Array.from(list, make));
+  return count > gradualFrom
+    ? new GradualList(list, make, scanBatchSize)
+    : omitEmpty(Array.from(list, make));
 }
 
 /** The account is left out when it is "". */

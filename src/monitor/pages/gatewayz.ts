@@ -1,10 +1,18 @@
 // Renders /gatewayz: the inbound and outbound connections to other clusters, and each account's
 // interest there.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
+import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.ts";
-import { connectionStats, type SubscriptionListing, security, subscriptionBody } from "./connz.ts";
+import {
+  connectionStats,
+  formatList,
+  type SubscriptionListing,
+  security,
+  subscriptionBody,
+} from "./connz.ts";
 
 /**
  * Gateways are always in interest-only mode. Tools expect this mode's name, and the threshold at
@@ -33,6 +41,11 @@ export function gatewayz(view: ServerView, options: GatewayzOptions): object {
   const inbound = gateways.inbound.filter(isWanted);
   const names = [...new Set(inbound.map(({ cluster }) => cluster))];
   const toBody = (gateway: GatewayRecord): object => gatewayBody(view, gateway, options);
+  const inboundOf = (name: string): object =>
+    new GradualList(
+      inbound.filter(({ cluster }) => cluster === name),
+      toBody,
+    );
   return {
     ...head,
     name: gateways.name,
@@ -41,24 +54,34 @@ export function gatewayz(view: ServerView, options: GatewayzOptions): object {
     outbound_gateways:
       wanted !== "" && outbound.length === 0
         ? null
-        : Object.fromEntries(outbound.map((gateway) => [gateway.cluster, toBody(gateway)])),
-    inbound_gateways: Object.fromEntries(
-      names.map((name) => [name, inbound.filter(({ cluster }) => cluster === name).map(toBody)]),
-    ),
+        : gradualObject(outbound.map((gateway) => [gateway.cluster, toBody(gateway)])),
+    inbound_gateways: gradualObject(names.map((name) => [name, inboundOf(name)])),
   };
+}
+
+/** The writer looks for lazy values only among the direct members of an object. */
+function gradualObject(members: readonly (readonly [string, object])[]): GradualValue {
+  return new GradualValue(function* () {
+    yield;
+    return Object.fromEntries(members);
+  });
 }
 
 function gatewayBody(view: ServerView, gateway: GatewayRecord, options: GatewayzOptions): object {
   const { connection, systemConnection, isConfigured, serverId } = gateway;
   const now = view.nowNanos();
   const showsAccounts = options.showsAccounts || options.account !== "";
-  const accounts = showsAccounts ? gateway.interest(options.account) : [];
-  return {
-    configured: isConfigured,
-    connection: connectionBody(connection, serverId, now),
-    system_connection: systemConnection && connectionBody(systemConnection, serverId, now),
-    accounts: omitEmpty(accounts.map((account) => accountBody(account, connection.id, options))),
-  };
+  return new GradualValue(function* (): Gradual<object> {
+    const accounts = showsAccounts ? yield* gateway.interest(options.account) : [];
+    const toBody = (account: AccountInterest): object =>
+      accountBody(account, connection.id, options);
+    return {
+      configured: isConfigured,
+      connection: connectionBody(connection, serverId, now),
+      system_connection: systemConnection && connectionBody(systemConnection, serverId, now),
+      accounts: accounts.length === 0 ? undefined : new GradualList(accounts, toBody),
+    };
+  });
 }
 
 function connectionBody(
@@ -84,20 +107,19 @@ function connectionBody(
 function accountBody(
   { name, subscriptions }: AccountInterest,
   connectionId: number,
-  { subscriptions: toBody }: GatewayzOptions,
+  { subscriptions: listed }: GatewayzOptions,
 ): object {
+  const count = subscriptions.length;
   return {
     name,
     ...interestMode,
-    num_subs: omitEmpty(subscriptions.length),
+    num_subs: omitEmpty(count),
     num_queue_subs: omitEmpty(subscriptions.filter(({ queue }) => queue !== "").length),
     subscriptions_list:
-      toBody === "names" ? omitEmpty(subscriptions.map(({ subject }) => subject)) : undefined,
+      listed === "names" ? formatList(subscriptions, count, ({ subject }) => subject) : undefined,
     subscriptions_list_detail:
-      toBody === "detail"
-        ? omitEmpty(
-            subscriptions.map((one) => subscriptionBody({ ...one, max: 0 }, "", connectionId)),
-          )
+      listed === "detail"
+        ? formatList(subscriptions, count, (one) => subscriptionBody(one, "", connectionId))
         : undefined,
   };
 }

@@ -2,7 +2,7 @@
 // available and writable.
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
-import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import { unsupportedRelease, upgradeAdvice } from "../../formats/protocol-level.ts";
@@ -357,15 +357,18 @@ function* problemsOf(
     (options.stream === "" || options.stream === stream);
   const found: Problems = { errors: [], warnings: [] };
   const losses: Problems = { errors: [], warnings: [] };
+  let scanned = 0;
   for (const account of jetStream.accounts) {
-    const streams = isAsked(account.name, options.stream) ? account.streams() : [];
-    yield* forEachInBatches(streams, scanBatchSize, (stream) => {
-      if (isAsked(account.name, stream.access.name)) {
+    for (const stream of isAsked(account.name, options.stream) ? account.streams() : []) {
+      if (options.stream === "" || options.stream === stream.access.name) {
         addOffline(account.name, stream, found);
         addLoss(account.name, stream, losses);
         addUnreadable(account.name, stream, losses);
       }
-    });
+      if (++scanned % scanBatchSize === 0) {
+        yield;
+      }
+    }
   }
   const { status = null } = jetStream.context.cluster ?? {};
   const lagging = status === null ? [] : yield* status.lagging();

@@ -1,7 +1,7 @@
 // Renders the JetStream endpoints: /jsz, with totals and the details of accounts, streams and
 // consumers, and /raftz.
 
-import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
@@ -29,10 +29,12 @@ import type { PageResult } from "./page-result.ts";
 import { sliceWindow, windowOf } from "./window.ts";
 
 /** "No limit" (-1) as an unsigned 64-bit number. */
-const unlimited = 2n ** 64n - 1n;
+const unlimited = exactInteger(2n ** 64n - 1n);
 const scanBatchSize = 100;
 /** A stream with up to this many consumers is written to /jsz in one piece. */
 const maxConsumersAtOnce = 4;
+/** The same for the streams of an account, if their consumers are not listed. */
+const maxStreamsAtOnce = 4;
 
 export interface JszOptions {
   /** "" selects all accounts. */
@@ -49,6 +51,19 @@ export interface JszOptions {
   readonly streamLeaderOnly: boolean;
   /** Ordering keys are user data, so only requests in the system account receive them. */
   readonly showsOrderingKeys: boolean;
+}
+
+/** What the details of all accounts and streams in one response are built from. */
+interface Listing {
+  readonly view: ServerView;
+  readonly jetStream: JetStreamView;
+  readonly options: JszOptions;
+  /** The `cluster` block of a stream on a standalone server. */
+  readonly standalone: object;
+}
+
+function listingOf(view: ServerView, jetStream: JetStreamView, options: JszOptions): Listing {
+  return { view, jetStream, options, standalone: { leader: view.identity().name } };
 }
 
 export const noRaftNodes = "No Raft nodes registered";
@@ -68,6 +83,7 @@ export function jsz(view: ServerView, options: JszOptions): PageResult {
     return accepted(disabled(view));
   }
   const enabled = [...jetStream.accounts].filter(({ isEnabled }) => isEnabled);
+  const listing = listingOf(view, jetStream, options);
   return accepted(
     new GradualValue(function* (): Gradual<object> {
       return {
@@ -79,7 +95,7 @@ export function jsz(view: ServerView, options: JszOptions): PageResult {
         tiered_storage: tieredStorageBody(view, jetStream),
         meta_cluster: stats.metaGroup ?? undefined,
         account_details: listUnlessEmpty(selected(enabled, options), (account) =>
-          accountBody(view, jetStream, account, options),
+          accountBody(listing, account),
         ),
         total: enabled.length,
       };
@@ -94,12 +110,12 @@ export function jszOfAccount(view: ServerView, options: JszOptions): PageResult 
     return refused("jetstream not enabled");
   }
   const { account: name } = options;
-  if (!view.accountNames().includes(name)) {
+  if (view.accountTraffic(name) === undefined) {
     return refused(`account ${JSON.stringify(name)} not found`);
   }
   const account = jetStream.account(name);
   return account?.isEnabled
-    ? accepted(accountBody(view, jetStream, account, options))
+    ? accepted(accountBody(listingOf(view, jetStream, options), account))
     : refused(`account ${JSON.stringify(name)} not jetstream enabled`);
 }
 
@@ -156,17 +172,22 @@ function* sums(
 ): Gradual<object> {
   const leaders = { streams: 0, consumers: 0 };
   const totals = { streams: 0, consumers: 0, messages: 0, bytes: 0 };
-  const all = accounts.values().flatMap((account) => account.streams());
-  yield* forEachInBatches(all, scanBatchSize, (stream) => {
-    const consumerCount = reportedConsumerCount(stream);
-    const isLeader = includesLeaders && isLocalLeader(jetStream, stream);
-    leaders.streams += isLeader ? 1 : 0;
-    leaders.consumers += isLeader ? consumerCount : 0;
-    totals.streams += 1;
-    totals.consumers += consumerCount;
-    totals.messages += stream.access.store.state.messages;
-    totals.bytes += stream.access.store.state.bytes;
-  });
+  for (const account of accounts) {
+    for (const stream of account.streams()) {
+      const consumerCount = reportedConsumerCount(stream);
+      const { messages, bytes } = stream.access.store.state;
+      if (includesLeaders && isLocalLeader(jetStream, stream)) {
+        leaders.streams += 1;
+        leaders.consumers += consumerCount;
+      }
+      totals.consumers += consumerCount;
+      totals.messages += messages;
+      totals.bytes += bytes;
+      if (++totals.streams % scanBatchSize === 0) {
+        yield;
+      }
+    }
+  }
   const { streams, consumers, ...stored } = totals;
   return {
     streams,
@@ -192,12 +213,8 @@ function selected(accounts: readonly ApiAccount[], options: JszOptions): readonl
     : sliceWindow(inOrder, windowOf(options.offset, options.limit));
 }
 
-function accountBody(
-  view: ServerView,
-  jetStream: JetStreamView,
-  account: ApiAccount,
-  options: JszOptions,
-): object {
+function accountBody(listing: Listing, account: ApiAccount): object {
+  const { view, jetStream, options } = listing;
   const { memory, storage, remote = 0, limits } = account.bytesUsed();
   const { total, errors, inflight } = account.counts;
   const includesStreams = options.streams || options.consumers;
@@ -207,7 +224,7 @@ function accountBody(
       )
     : [];
   return {
-    name: view.account(account.name)?.token?.name || account.name,
+    name: view.accountTraffic(account.name)?.nameTag ?? account.name,
     id: account.name,
     memory,
     storage,
@@ -217,21 +234,19 @@ function accountBody(
     accounts: 0,
     ha_assets: 0,
     api: { level: 0, total, errors, inflight: omitEmpty(inflight) },
-    stream_detail:
-      streams.length === 0
-        ? undefined
-        : new GradualValue(() =>
-            details(streams, (one) => streamBody(view, jetStream, one, options)),
-          ),
+    stream_detail: streams.length === 0 ? undefined : streamDetails(listing, streams),
   };
 }
 
 /** Sorted by name. */
-function* details(
-  streams: readonly ApiStream[],
-  body: (stream: ApiStream) => object,
-): Gradual<GradualList<ApiStream>> {
-  return new GradualList(yield* sorted(streams, byName), body);
+function streamDetails(listing: Listing, streams: readonly ApiStream[]): object {
+  const body = (stream: ApiStream): object => streamBody(listing, stream);
+  if (streams.length <= maxStreamsAtOnce && !listing.options.consumers) {
+    return streams.toSorted(byName).map(body);
+  }
+  return new GradualValue(function* () {
+    return new GradualList(yield* sorted(streams, byName), body);
+  });
 }
 
 function byName(one: ApiStream, other: ApiStream): number {
@@ -246,13 +261,14 @@ function listUnlessEmpty<Item>(
 }
 
 function unsigned(limit: number): unknown {
-  return limit < 0 ? exactInteger(unlimited) : limit;
+  return limit < 0 ? unlimited : limit;
 }
 
 /** Omitted unless something was found since the server started. */
 function integrityBody({ access }: ApiStream): object | undefined {
-  const { counts } = access.store.integrity ?? {};
-  return counts === undefined || Object.values(counts).every((count) => count === 0)
+  const counts = access.store.integrity?.counts;
+  return counts === undefined ||
+    counts.damagedSegments + counts.repairedMessages + counts.divergentMessages === 0
     ? undefined
     : {
         damaged_segments: counts.damagedSegments,
@@ -261,26 +277,20 @@ function integrityBody({ access }: ApiStream): object | undefined {
       };
 }
 
-function streamBody(
-  view: ServerView,
-  jetStream: JetStreamView,
+function consumerDetails(
+  { jetStream, options }: Listing,
   stream: ApiStream,
-  options: JszOptions,
+  consumers: readonly ApiConsumer[],
 ): object {
-  const { access } = stream;
-  const mirror = stream.mirrorStatus();
-  const sources = stream.sourceStatus();
   const counted = (consumer: ApiConsumer): object => {
-    const full = consumerInfoJson(
-      jetStream.context,
-      stream,
-      consumer,
-      true,
-      consumer.status(false),
-    );
-    const { config, ...info } = options.showsOrderingKeys ? full : withoutOrderingKeys(full);
-    return options.config ? { ...info, config } : info;
+    const status = consumer.status(false);
+    const full = consumerInfoJson(jetStream.context, stream, consumer, true, status);
+    const info = options.showsOrderingKeys ? full : withoutOrderingKeys(full);
+    return options.config ? info : { ...info, config: undefined };
   };
+  if (consumers.length <= maxConsumersAtOnce && !consumers.some((one) => one.advanceCount?.())) {
+    return consumers.map(counted);
+  }
   // Autoscalers read `num_pending`, which is only an upper bound during a count.
   function* afterCount(consumer: ApiConsumer): Gradual<object> {
     while (consumer.advanceCount?.()) {
@@ -288,27 +298,35 @@ function streamBody(
     }
     return counted(consumer);
   }
-  const body = (consumer: ApiConsumer): object =>
-    consumer.advanceCount?.() ? new GradualValue(() => afterCount(consumer)) : counted(consumer);
-  const listOf = (consumers: readonly ApiConsumer[]): object | undefined =>
-    consumers.length > maxConsumersAtOnce || consumers.some((one) => one.advanceCount?.())
-      ? new GradualList(consumers, body)
-      : omitEmpty(consumers.map(counted));
+  return new GradualList(consumers, (consumer) =>
+    consumer.advanceCount?.() ? new GradualValue(() => afterCount(consumer)) : counted(consumer),
+  );
+}
+
+function streamBody(listing: Listing, stream: ApiStream): object {
+  const { jetStream, options } = listing;
+  const { access } = stream;
+  const mirror = stream.mirrorStatus();
+  const sources = stream.sourceStatus();
   const listed = options.consumers ? [...reportedConsumers(stream)] : [];
   const includesDirect = options.consumers && options.directConsumers;
   const direct = includesDirect ? [...jetStream.directConsumersOf(stream)] : [];
-  const { status = null } = jetStream.context.cluster ?? {};
+  const state = stateJson(stream);
+  const consumerCount = reportedConsumerCount(stream);
+  const status = jetStream.context.cluster?.status;
   const group = options.raft ? status?.groupOf(access.account, access.name) : undefined;
   return {
     name: access.name,
     created: goTime(access.createdNanos),
-    cluster: status?.clusterInfo(access.account, access.name) ?? { leader: view.identity().name },
+    cluster: status?.clusterInfo(access.account, access.name) ?? listing.standalone,
     config: options.config ? listedConfigJson(access.config) : undefined,
-    state: { ...stateJson(stream), consumer_count: reportedConsumerCount(stream) },
+    state:
+      consumerCount === stream.consumerCount ? state : { ...state, consumer_count: consumerCount },
     integrity: integrityBody(stream),
     tiered_storage: access.tiering ? tierStatusJson(access.tiering.status) : undefined,
-    consumer_detail: listOf(listed),
-    direct_consumer_detail: listOf(direct),
+    consumer_detail: listed.length === 0 ? undefined : consumerDetails(listing, stream, listed),
+    direct_consumer_detail:
+      direct.length === 0 ? undefined : consumerDetails(listing, stream, direct),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),
     sources: omitEmpty(sources.map(sourceStatusJson)),
     stream_raft_group: group,

@@ -1,9 +1,13 @@
 // Renders /leafz: this server's connections to leaf nodes and to its hubs.
 
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime } from "../../formats/go-time.ts";
+import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { LeafnodeRecord, ServerView } from "../server-view.ts";
 import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
+
+const scanBatchSize = 100;
 
 export interface LeafzOptions {
   readonly subscriptions: SubscriptionListing;
@@ -12,15 +16,19 @@ export interface LeafzOptions {
 }
 
 export function leafz(view: ServerView, options: LeafzOptions): object {
-  const { account } = options;
-  const listed = view
-    .leafnodes()
-    .filter(({ connection }) => account === "" || connection.account === account);
+  return new GradualValue(() => pageOf(view, options));
+}
+
+function* pageOf(view: ServerView, options: LeafzOptions): Gradual<object> {
+  const listed: LeafnodeRecord[] = [];
+  yield* forEachInBatches(view.leafnodes(options.account), scanBatchSize, (one) =>
+    listed.push(one),
+  );
   return {
     server_id: view.identity().id,
     now: goTime(view.nowNanos()),
     leafnodes: listed.length,
-    leafs: listed.map((leafnode) => leafnodeBody(view, leafnode, options)),
+    leafs: new GradualList(listed, (leafnode) => leafnodeBody(view, leafnode, options)),
   };
 }
 

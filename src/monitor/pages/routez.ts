@@ -2,6 +2,7 @@
 
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
+import { GradualList } from "../../formats/gradual-json.ts";
 import { subjectListsJson } from "../../links/subject-lists.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
 import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
@@ -11,6 +12,7 @@ export function routez(view: ServerView, subscriptions: SubscriptionListing): ob
   const now = view.nowNanos();
   const permissions = view.options().cluster?.permissions ?? null;
   const routes = view.routes();
+  const toBody = (route: RouteRecord): object => routeBody(view, route, now, subscriptions);
   return {
     server_id: id,
     server_name: name,
@@ -18,7 +20,7 @@ export function routez(view: ServerView, subscriptions: SubscriptionListing): ob
     import: permissions === null ? undefined : subjectListsJson(permissions.import),
     export: permissions === null ? undefined : subjectListsJson(permissions.export),
     num_routes: routes.length,
-    routes: routes.map((route) => routeBody(view, route, now, subscriptions)),
+    routes: subscriptions === "none" ? routes.map(toBody) : new GradualList(routes, toBody),
   };
 }
 

@@ -35,9 +35,13 @@ export function subsz(view: ServerView, options: SubszOptions): PageResult {
 function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradual<object> {
   const { account, test } = options;
   const now = goTime(view.nowNanos());
-  const accounts = view.accountNames().filter((name) => account === "" || name === account);
   const found = options.subscriptions
-    ? yield* subscriptionsFound(view, accounts, test, window.offset + window.limit)
+    ? yield* subscriptionsFound(
+        view,
+        account === "" ? view.accountNames() : [account],
+        test,
+        window.offset + window.limit,
+      )
     : { total: 0, list: [] };
   const list = sliceWindow(found.list, window);
   const listed = new GradualList(list, (one) =>
@@ -46,7 +50,7 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
   return {
     server_id: view.identity().id,
     now,
-    ...statsBody(account === "" ? view.interest() : statsOf(view, accounts)),
+    ...statsBody(account === "" ? view.interest() : statsOf(view, account)),
     total: found.total,
     offset: window.offset,
     limit: window.limit,
@@ -84,6 +88,7 @@ function* subscriptionsFound(
         yield;
       }
     }
+    yield;
   }
   return { total, list };
 }
@@ -92,9 +97,8 @@ function* subscriptionsFound(
  * Only the subscription count is available per account; the other statistics are kept for the whole
  * graph.
  */
-function statsOf(view: ServerView, accounts: readonly string[]): InterestStatistics {
-  const counts = accounts.map((name) => view.accountTraffic(name)?.subscriptions ?? 0);
-  return { ...noStats, subscriptions: counts.reduce((sum, count) => sum + count, 0) };
+function statsOf(view: ServerView, account: string): InterestStatistics {
+  return { ...noStats, subscriptions: view.accountTraffic(account)?.subscriptions ?? 0 };
 }
 
 export const noStats: InterestStatistics = {

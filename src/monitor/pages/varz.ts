@@ -10,7 +10,7 @@ import { omitEmpty, sortedMap } from "../../formats/go-json.ts";
 import { goTime, goUptime } from "../../formats/go-time.ts";
 import { clusterOfLeafnode } from "../../links/route/cluster-name.ts";
 import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-stats.ts";
-import { roundedPercent } from "../../system/server-stats.ts";
+import { roundedPercent, type TrafficStats } from "../../system/server-stats.ts";
 import { clientTraffic, countsByKind } from "../../system/statistics.ts";
 import type { ServerView } from "../server-view.ts";
 import { reportedJetStreamStats } from "./jsz.ts";
@@ -19,7 +19,13 @@ import { reportedJetStreamStats } from "./jsz.ts";
 export type RequestCounts = Readonly<Record<string, number>>;
 
 export function varz(view: ServerView, requests: RequestCounts): object {
-  return { ...general(view), ...limits(view), ...running(view), ...configured(view, requests) };
+  const traffic = view.traffic();
+  return {
+    ...general(view),
+    ...limits(view),
+    ...running(view, traffic),
+    ...configured(view, traffic, requests),
+  };
 }
 
 function general(view: ServerView): object {
@@ -115,10 +121,9 @@ function websocket(view: ServerView): object {
       };
 }
 
-function running(view: ServerView): object {
+function running(view: ServerView, traffic: TrafficStats): object {
   const now = view.nowNanos();
   const process = view.process();
-  const traffic = view.traffic();
   const { received, sent } = traffic;
   const clients = clientTraffic(traffic);
   const routes = view.routes();
@@ -134,7 +139,7 @@ function running(view: ServerView): object {
     total_connections: traffic.totalConnections,
     routes: routes.length,
     remotes: new Set(routes.map(({ serverId }) => serverId)).size,
-    leafnodes: view.leafnodes().length,
+    leafnodes: view.leafnodeCount(),
     in_msgs: received.messages,
     in_bytes: received.bytes,
     in_client_msgs: clients.received.messages,
@@ -150,9 +155,9 @@ function running(view: ServerView): object {
   };
 }
 
-function configured(view: ServerView, requests: RequestCounts): object {
+function configured(view: ServerView, traffic: TrafficStats, requests: RequestCounts): object {
   const identity = view.identity();
-  const { slowConsumers, staleConnections, ofLinks, pinnedFailures = 0 } = view.traffic();
+  const { slowConsumers, staleConnections, ofLinks, pinnedFailures = 0 } = traffic;
   const { trustedProxies } = view.options();
   return {
     http_req_stats: sortedMap(requests),

@@ -110,3 +110,69 @@ test("/accstatz shows what routes and leaf nodes carried, and a leaf node can be
   expect(links.map(({ cid }) => broker.kick(cid))).toEqual([true]);
   expect(links.map(({ isClosed }) => isClosed)).toEqual([true]);
 });
+
+test("each subscription of a link is listed once, however many it has", async () => {
+  const servers = new ConfiguredServers();
+  const gateway = (own: number, other: number): string =>
+    `accounts { SYS {} }, system_account: SYS
+    gateway { name: c${own}, port: 7222, gateways: [{ name: c${other}, url: "nats://${ip(other)}:7222" }] }`;
+  const cluster = `cluster { name: c0, port: 6222, routes: ["nats://${ip(0)}:6222"] }`;
+  servers.start(0, `${http}${cluster}, leafnodes { port: 7422 }, ${gateway(0, 3)}`);
+  servers.start(1, `${cluster}, ${gateway(0, 3)}`);
+  servers.start(2, `leafnodes { remotes: [{ url: "nats://${ip(0)}:7422" }] }`);
+  servers.start(3, gateway(3, 0));
+  const paths = ["/routez?subs=1", "/leafz?subs=1", "/gatewayz?accs=1&subs=1"];
+  const subjectsOf = (at: number): string[] => Array.from({ length: 600 }, (_, n) => `s${at}.${n}`);
+  for (const at of paths.keys()) {
+    const client = servers.client(at + 1);
+    for (const subject of subjectsOf(at)) {
+      client.subscribe(subject, () => undefined);
+    }
+  }
+  await servers.run(5000);
+  for (const [at, path] of paths.entries()) {
+    const text = JSON.stringify(await servers.finish(servers.fetchJson(0, path)));
+    const listed = (text.match(/s\d\.\d+/g) ?? []).filter((one) => one.startsWith(`s${at}`));
+    expect(listed.sort()).toEqual(subjectsOf(at).sort());
+  }
+});
+
+test("connections and leaf nodes are listed and counted with their own account", async () => {
+  const servers = new ConfiguredServers();
+  const accounts = ["a", "b"].map(
+    (name) => `${name} { users: [{ user: ${name}, password: ${name} }] }`,
+  );
+  servers.start(0, `${http}leafnodes { port: 7422 }, accounts { ${accounts} }`);
+  for (const [at, user] of ["a", "b", "a"].entries()) {
+    servers.start(
+      at + 1,
+      `leafnodes { remotes: [{ url: "nats://${user}:${user}@${ip(0)}:7422" }] }`,
+    );
+    servers.client(0, user);
+  }
+  const counts = async (account: string): Promise<unknown[]> => {
+    const page = (path: string) => servers.finish(servers.fetchJson(0, `${path}?acc=${account}`));
+    const detail = Object((await page("/accountz"))["account_detail"]);
+    return [
+      (await page("/connz"))["total"],
+      (await page("/leafz"))["leafnodes"],
+      detail.leafnode_connections,
+    ];
+  };
+  await servers.run(3000);
+  expect([await counts("a"), await counts("b")]).toEqual([
+    [4, 2, 2],
+    [2, 1, 1],
+  ]);
+  servers.kill(1);
+  servers.kill(2);
+  await servers.run(3000);
+  expect([await counts("a"), await counts("b")]).toEqual([
+    [3, 1, 1],
+    [1, 0, 0],
+  ]);
+  expect(await servers.finish(servers.fetchJson(0, "/varz"))).toMatchObject({ leafnodes: 1 });
+  expect(await servers.finish(servers.fetchJson(0, "/leafz?acc=none"))).toMatchObject({
+    leafs: [],
+  });
+});

@@ -1,5 +1,6 @@
 // Implements a fake server view for the monitoring endpoints, with plain fields that a test sets.
 
+import type { Gradual } from "../../../src/base/gradual.ts";
 import type { LoadWindow } from "../../../src/base/load-history.ts";
 import { LoadMeter } from "../../../src/base/load-meter.ts";
 import { MemoryBudget, type MemoryStatus } from "../../../src/base/memory-budget.ts";
@@ -316,8 +317,14 @@ export class FakeView implements ServerView {
   routeRecords: readonly RouteRecord[] = [];
   leafnodeRecords: readonly LeafnodeRecord[] = [];
 
-  leafnodes(): readonly LeafnodeRecord[] {
-    return this.leafnodeRecords;
+  leafnodes(account = ""): readonly LeafnodeRecord[] {
+    return this.leafnodeRecords.filter(({ connection }) =>
+      ["", connection.account].includes(account),
+    );
+  }
+
+  leafnodeCount(): number {
+    return this.leafnodeRecords.length;
   }
 
   routedServerChanges(): number {
@@ -330,6 +337,10 @@ export class FakeView implements ServerView {
 
   openConnections(): Iterable<ConnectionRecord> {
     return this.open;
+  }
+
+  openConnectionsIn(account: string): Iterable<ConnectionRecord | null> {
+    return this.open.map((connection) => (connection.account === account ? connection : null));
   }
 
   closedConnections(): readonly ClosedConnectionRecord[] {
@@ -417,6 +428,11 @@ export function closedOf(
     subscriptionList: [],
     ...changes,
   };
+}
+
+export function* noInterest(): Gradual<[]> {
+  yield;
+  return [];
 }
 
 export function subscriptionOf(subject: string, sid: string, queue = ""): SubscriptionRecord {

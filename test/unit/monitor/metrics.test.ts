@@ -3,7 +3,7 @@ import { MonitorServer } from "../../../src/monitor/monitor-server.ts";
 import { type FamilyRead, readMetrics, type Sample } from "../../support/metrics-text.ts";
 import { KeptLog } from "../broker/broker-rig.ts";
 import { EngineRig } from "../jetstream/engine-rig.ts";
-import { connectionOf, FakeView, second } from "./fake-view.ts";
+import { connectionOf, FakeView, noInterest, second } from "./fake-view.ts";
 import { jetStreamStats } from "./jetstream-status.ts";
 
 const openMetrics =
@@ -203,7 +203,7 @@ describe("/metrics", () => {
       port: 1,
       inbound: [],
       urlsOf: () => [],
-      outbound: [{ ...gateway, interest: () => [] }],
+      outbound: [{ ...gateway, interest: noInterest }],
     };
     const families = read();
     expect(value(families, "gnatsd_leafz_conn_rtt")).toBe(0.002);

@@ -5,7 +5,7 @@ import { defaultOptions } from "../../../src/config/options/options.ts";
 import { MonitorServer } from "../../../src/monitor/monitor-server.ts";
 import type { HttpResponse } from "../../../src/ports/http.ts";
 import type { Log } from "../../../src/ports/log.ts";
-import { connectionOf, FakeView, nowText } from "./fake-view.ts";
+import { connectionOf, FakeView, noInterest, nowText } from "./fake-view.ts";
 
 let view: FakeView;
 let server: MonitorServer;
@@ -343,7 +343,7 @@ test("/gatewayz shows the TLS version and cipher suite of a connection", () => {
   const tls = { version: "1.3", cipher: "TLS_AES_128_GCM_SHA256" } as ConnectionRecord["tls"];
   const connection = connectionOf(3, { tls });
   const outbound = [
-    { connection, cluster: "west", serverId: "N2", isConfigured: true, interest: () => [] },
+    { connection, cluster: "west", serverId: "N2", isConfigured: true, interest: noInterest },
   ];
   view.gatewaysShown = { name: "east", host: "", port: 1, inbound: [], outbound, urlsOf: () => [] };
   expect(JSON.parse(get("/gatewayz").body).outbound_gateways.west.connection).toMatchObject({
