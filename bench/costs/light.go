@@ -33,4 +33,20 @@ func lightRows() {
 	}
 	addJetStream("idle", 1, 1, 1, 1, idle(1))
 	addJetStream("idle-500", 0, 3, 1, 1, idle(500))
+	bothSizes(func(suffix string, times int) {
+		for _, sized := range [][2]int{{1, 100}, {3, 50}} {
+			add(fmt.Sprintf("idle-queues-r%d%s", sized[0], suffix), 2, 1, 1, func(r *rig) step {
+				queues := sized[1] * times
+				r.startJetStream(sized[0], "")
+				r.manyQueues(queues)
+				time.Sleep(2 * time.Second)
+				return func(i int) {
+					// The last round is not measured.
+					if time.Sleep(time.Second); i == r.total-1 {
+						expect(count(r.js.StreamNames(ctx).Name()), queues)
+					}
+				}
+			})
+		}
+	})
 }
