@@ -65,6 +65,7 @@ import { CLOSE_BATCH_SIZE, MAX_CONTROL_LINE, rowsBase } from "./memory/layout";
 import { translate } from "./mqtt/read-publishes";
 import { cursor, op } from "./protocol/op";
 import { Account, freeAccount, linkCountersOf, newAccount, totals } from "./subject/account";
+import { skipInWalks } from "./subject/initial-interest";
 import { removeSubscription } from "./subject/interest";
 import { dropChangesOf } from "./subject/interest-feed";
 import { endAdvertising } from "./subject/link-advertising";
@@ -205,6 +206,7 @@ export function openAccount(index: u32): usize {
 }
 
 export function closeAccount(account: Account): void {
+  skipInWalks(account);
   dropChangesOf(account);
   forgetRepliesOf(account);
   nameAccount(account, 0, 0);

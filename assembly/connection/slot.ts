@@ -168,6 +168,8 @@ export class Slot {
   nextRecorded: u32;
   /** The slot is reported as full only above this many pending bytes. */
   ceiling: u32;
+  /** The account that `advertiseCursor` is in, or null when all interest has been advertised. */
+  advertiseAccount: Account | null;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {

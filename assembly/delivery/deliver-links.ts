@@ -149,7 +149,7 @@ function returnsToOrigin(subscription: Subscription, slot: Slot): bool {
   const cluster = source.cluster;
   return (
     cluster != null &&
-    (clusterOf(subscription) == cluster || isOfCluster(subscription, slot, cluster))
+    (clusterOf(subscription) == cluster || isOfCluster(subscription.flags, slot, cluster))
   );
 }
 

@@ -25,13 +25,29 @@ const SPLIT_BATCH_SIZE: u32 = 2;
 /** Initializes a table at `pointer`, which is 16 bytes of static memory. */
 export function makeBuckets(pointer: usize): Buckets {
   const buckets = changetype<Buckets>(pointer);
-  const heads = alloc(4 * <usize>FIRST_CAPACITY);
-  memory.fill(heads, 0, 4 * <usize>FIRST_CAPACITY);
-  buckets.heads = heads;
-  buckets.mask = FIRST_CAPACITY - 1;
-  buckets.count = 0;
-  buckets.chains = FIRST_CAPACITY;
+  openBuckets(buckets, FIRST_CAPACITY);
   return buckets;
+}
+
+/** Initializes a table with a power of two of chains. Returns false when out of memory. */
+export function openBuckets(buckets: Buckets, capacity: u32): bool {
+  const heads = alloc(4 * <usize>capacity);
+  if (heads == 0) {
+    return false;
+  }
+  memory.fill(heads, 0, 4 * <usize>capacity);
+  buckets.heads = heads;
+  buckets.mask = capacity - 1;
+  buckets.count = 0;
+  buckets.chains = capacity;
+  return true;
+}
+
+/** Frees an empty table. A zeroed one, which was never opened, is left alone. */
+export function closeBuckets(buckets: Buckets): void {
+  if (buckets.heads != 0) {
+    free(buckets.heads, 4 * (<usize>buckets.mask + 1));
+  }
 }
 
 /** Address of the head of the chain that this hash belongs to. */

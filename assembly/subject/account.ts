@@ -1,7 +1,8 @@
-// Defines the account record: its subscription trie, the generations that invalidate cached
-// matches, and its counters.
+// Defines the account record: its subscription trie and hash tables, the generations that
+// invalidate cached matches, and its counters.
 
 import { alloc, free } from "../memory/arena";
+import { Buckets, closeBuckets, openBuckets } from "../memory/buckets";
 import { findQueueName, QueueName } from "./queue-name";
 
 /**
@@ -59,10 +60,15 @@ export class Account {
   /** All open accounts, in the order of their ids. */
   nextOpen: Account | null;
   previousOpen: Account | null;
-  // then GENERATION_BUCKETS generations of 4 bytes each, and the counters of each kind of link
+  // then GENERATION_BUCKETS generations of 4 bytes each, the two hash tables, and the counters of
+  // each kind of link
 }
 
-const LINK_COUNTERS: usize = offsetof<Account>() + 4 * <usize>GENERATION_BUCKETS;
+const ENTRIES: usize = offsetof<Account>() + 4 * <usize>GENERATION_BUCKETS;
+const NODES: usize = ENTRIES + offsetof<Buckets>();
+/** The tables start small, because there may be very many accounts. */
+const FIRST_CHAINS: u32 = 16;
+const LINK_COUNTERS: usize = NODES + offsetof<Buckets>();
 /**
  * Includes the kind of clients, whose counters are unused, so that the kind of every slot is a
  * valid index.
@@ -71,6 +77,16 @@ const LINK_KINDS: usize = 5;
 /** Messages and bytes received, then messages and bytes sent. */
 const LINK_COUNTER_BYTES: usize = 32;
 const ACCOUNT_BYTES: usize = LINK_COUNTERS + LINK_KINDS * LINK_COUNTER_BYTES;
+
+/** The hash table of the account's literal subjects (subject-table.ts). */
+export function entriesOf(account: Account): Buckets {
+  return changetype<Buckets>(changetype<usize>(account) + ENTRIES);
+}
+
+/** The hash table of the account's trie nodes that have a literal token (trie.ts). */
+export function nodesOf(account: Account): Buckets {
+  return changetype<Buckets>(changetype<usize>(account) + NODES);
+}
 
 /** Returns the address of the account's counters for a kind of link (delivery/hops.ts). */
 export function linkCountersOf(account: Account, kind: u32): usize {
@@ -112,6 +128,13 @@ export function newAccount(): Account | null {
     last.nextOpen = account;
   }
   lastOpen = account;
+  if (
+    !openBuckets(entriesOf(account), FIRST_CHAINS) ||
+    !openBuckets(nodesOf(account), FIRST_CHAINS)
+  ) {
+    freeAccount(account);
+    return null;
+  }
   return account;
 }
 
@@ -128,6 +151,8 @@ export function freeAccount(account: Account): void {
   } else {
     next.previousOpen = previous;
   }
+  closeBuckets(entriesOf(account));
+  closeBuckets(nodesOf(account));
   free(changetype<usize>(account), ACCOUNT_BYTES);
 }
 

@@ -1,32 +1,36 @@
-// Advertises the existing interest to a new link, in slices. It walks the tables of literal
-// subjects and of patterns chain by chain, and then the accounts' trie roots. If a table grows
-// meanwhile, some interest is merely advertised twice.
+// Advertises the existing interest to a new link, in slices. For each of the link's accounts, it
+// walks the tables of literal subjects and of patterns chain by chain, and then the trie's root. If
+// a table grows meanwhile, some interest is merely advertised twice.
 
 import { Slot, slotAt } from "../connection/slot";
 import { headOf } from "../memory/buckets";
 import { subjectScratch } from "../memory/layout";
-import { Account, firstAccount } from "./account";
+import { Account, entriesOf, firstAccount, nodesOf } from "./account";
 import { writeSubject } from "./interest";
 import {
+  countFor,
   countOf,
   isFor,
   originOf,
   SOURCE_LEAF,
   SOURCE_LOCAL,
   SOURCE_SERVICE_IMPORT,
-  sourceOf,
-  weightOf,
 } from "./interest-weight";
-import { advertisesLeafOrigin, carries, isOfAll, sourcesFor, writeLine } from "./link-advertising";
-import { MIXED_ORIGINS, QueueName } from "./queue-name";
-import { allEntries, SubjectEntry } from "./subject-table";
+import {
+  advertisesLeafOrigin,
+  carries,
+  firstLinkOfAll,
+  isOfAll,
+  sourcesFor,
+  writeLine,
+} from "./link-advertising";
+import { QueueName } from "./queue-name";
+import { SubjectEntry } from "./subject-table";
 import { Subscription } from "./subscription";
-import { allNodes, TrieNode } from "./trie";
+import { TrieNode } from "./trie";
 
-const NOTHING: u32 = 0;
-const LITERALS: u32 = 1;
-const PATTERNS: u32 = 2;
-const ROOTS: u32 = 3;
+const LITERALS: u32 = 0;
+const PATTERNS: u32 = 1;
 
 /** The number of chains or accounts visited per call. */
 const SCAN_BATCH_SIZE: u32 = 4096;
@@ -38,12 +42,22 @@ const SCAN_BATCH_SIZE: u32 = 4096;
 let lists: u32 = 0;
 
 export function beginWalk(slot: Slot): void {
+  walkNext(slot, isOfAll(slot) ? firstAccount() : slot.account);
+}
+
+function walkNext(slot: Slot, account: Account | null): void {
+  slot.advertiseAccount = account;
   slot.advertisePhase = LITERALS;
   slot.advertiseCursor = 0;
 }
 
-function concerns(slot: Slot, account: Account): bool {
-  return isOfAll(slot) ? carries(slot, account) : slot.account == account;
+/** Moves the walks that have reached this account to the next one. Call it before closing it. */
+export function skipInWalks(account: Account): void {
+  for (let index = firstLinkOfAll(); index != 0; index = slotAt(index).nextAdvertising) {
+    if (slotAt(index).advertiseAccount == account) {
+      walkNext(slotAt(index), account.nextOpen);
+    }
+  }
 }
 
 /**
@@ -56,33 +70,6 @@ function advertiseImportGroup(slot: Slot, account: Account, first: usize, length
   }
 }
 
-/** Sums the weights of all queue groups of a list in one pass, because it may have thousands. */
-function weighGroups(slot: Slot, first: usize): void {
-  const sources = sourcesFor(slot);
-  const namesOrigins = advertisesLeafOrigin(slot);
-  lists++;
-  for (let record = first; record != 0; record = changetype<Subscription>(record).next) {
-    const subscription = changetype<Subscription>(record);
-    const queue = subscription.queue;
-    if (queue == null || !isFor(subscription, slot, sources)) {
-      continue;
-    }
-    const origin = namesOrigins ? changetype<usize>(originOf(subscription)) : 0;
-    if (queue.advertisedIn != lists) {
-      queue.advertisedIn = lists;
-      queue.weight = 0;
-      queue.leafWeight = 0;
-    }
-    if (origin != 0) {
-      const isSame = queue.leafWeight == 0 || queue.leafOrigin == origin;
-      queue.leafOrigin = isSame ? origin : MIXED_ORIGINS;
-      queue.leafWeight += weightOf(subscription);
-    } else if (!namesOrigins || sourceOf(subscription) == SOURCE_LOCAL) {
-      queue.weight += weightOf(subscription);
-    }
-  }
-}
-
 /** Advertises all interest in one subject, whose subscriptions start at `first`. */
 function advertiseList(slot: Slot, account: Account, first: usize): void {
   if (first == 0) {
@@ -92,7 +79,7 @@ function advertiseList(slot: Slot, account: Account, first: usize): void {
   const sources = sourcesFor(slot);
   const namesOrigins = advertisesLeafOrigin(slot);
   let isPlainAdvertised = false;
-  weighGroups(slot, first);
+  lists++;
   advertiseImportGroup(slot, account, first, length);
   for (let record = first; record != 0; record = changetype<Subscription>(record).next) {
     const subscription = changetype<Subscription>(record);
@@ -100,33 +87,33 @@ function advertiseList(slot: Slot, account: Account, first: usize): void {
     const origin: QueueName | null = namesOrigins ? originOf(subscription) : null;
     if (
       !isFor(subscription, slot, sources) ||
-      (origin == null && (queue == null ? isPlainAdvertised : queue.advertisedIn != lists))
+      (origin == null && queue == null && isPlainAdvertised)
     ) {
       continue;
     }
+    const max: u32 = queue == null ? 1 : u32.MAX_VALUE;
     let weight: u32 = 1;
-    if (queue == null) {
-      isPlainAdvertised = isPlainAdvertised || origin == null;
-    } else if (origin == null) {
-      queue.advertisedIn = 0;
-      weight = queue.weight;
+    if (origin != null) {
+      weight = countOf(first, queue, SOURCE_LEAF, origin, max);
+    } else if (queue == null) {
+      isPlainAdvertised = true;
+    } else if (queue.advertisedIn == lists) {
+      continue;
     } else {
-      weight =
-        queue.leafOrigin == MIXED_ORIGINS
-          ? countOf(first, queue, SOURCE_LEAF, origin, u32.MAX_VALUE)
-          : queue.leafWeight;
+      queue.advertisedIn = lists;
+      weight = namesOrigins
+        ? countOf(first, queue, SOURCE_LOCAL, null, max)
+        : countFor(first, queue, slot, sources, max);
     }
     writeLine(slot, account, subjectScratch, length, queue, weight, origin);
   }
 }
 
-function advertiseEntries(slot: Slot, chain: u32): void {
-  let record: usize = load<u32>(headOf(allEntries(), chain));
+function advertiseEntries(slot: Slot, account: Account, chain: u32): void {
+  let record: usize = load<u32>(headOf(entriesOf(account), chain));
   while (record != 0) {
     const entry = changetype<SubjectEntry>(record);
-    if (entry.first != 0 && concerns(slot, entry.account)) {
-      advertiseList(slot, entry.account, entry.first);
-    }
+    advertiseList(slot, account, entry.first);
     record = entry.next;
   }
 }
@@ -142,60 +129,30 @@ function advertiseNode(slot: Slot, account: Account, record: usize): void {
   }
 }
 
-function advertiseNodes(slot: Slot, chain: u32): void {
-  let record: usize = load<u32>(headOf(allNodes(), chain));
+function advertiseNodes(slot: Slot, account: Account, chain: u32): void {
+  let record: usize = load<u32>(headOf(nodesOf(account), chain));
   while (record != 0) {
-    const node = changetype<TrieNode>(record);
-    // Pattern sets use the same nodes, but have no owner.
-    if (node.owner != 0) {
-      const account = changetype<Account>(<usize>node.owner);
-      if (concerns(slot, account)) {
-        advertiseNode(slot, account, record);
-      }
-    }
-    record = node.next;
+    advertiseNode(slot, account, record);
+    record = changetype<TrieNode>(record).next;
   }
 }
 
-/** Advertises the accounts' trie roots. The cursor is the id of the last account visited. */
-function advertiseRoots(slot: Slot, max: u32): void {
-  if (!isOfAll(slot)) {
-    advertiseNode(slot, slot.account, slot.account.root);
-    slot.advertisePhase = NOTHING;
-    return;
-  }
-  let left = max;
-  let account = firstAccount();
-  while (account != null && left > 0) {
-    if (account.id > slot.advertiseCursor) {
-      if (carries(slot, account)) {
-        advertiseNode(slot, account, account.root);
-      }
-      slot.advertiseCursor = account.id;
-      left--;
-    }
-    account = account.nextOpen;
-  }
-  if (account == null) {
-    slot.advertisePhase = NOTHING;
-  }
-}
-
-function advertiseChains(slot: Slot): void {
-  const isLiteral = slot.advertisePhase == LITERALS;
-  const chains = isLiteral ? allEntries().chains : allNodes().chains;
-  for (let looked: u32 = 0; looked < SCAN_BATCH_SIZE; looked++) {
-    if (slot.advertiseCursor >= chains) {
-      slot.advertisePhase = isLiteral ? PATTERNS : ROOTS;
+/** Advertises one chain of the account, or moves on to its next table or to the next account. */
+function advertiseStep(slot: Slot, account: Account): void {
+  if (isOfAll(slot) && !carries(slot, account)) {
+    walkNext(slot, account.nextOpen);
+  } else if (slot.advertisePhase == LITERALS) {
+    advertiseEntries(slot, account, slot.advertiseCursor++);
+    if (slot.advertiseCursor == entriesOf(account).chains) {
+      slot.advertisePhase = PATTERNS;
       slot.advertiseCursor = 0;
-      return;
     }
-    if (isLiteral) {
-      advertiseEntries(slot, slot.advertiseCursor);
-    } else {
-      advertiseNodes(slot, slot.advertiseCursor);
+  } else {
+    advertiseNodes(slot, account, slot.advertiseCursor++);
+    if (slot.advertiseCursor == nodesOf(account).chains) {
+      advertiseNode(slot, account, account.root);
+      walkNext(slot, isOfAll(slot) ? account.nextOpen : null);
     }
-    slot.advertiseCursor++;
   }
 }
 
@@ -205,10 +162,8 @@ function advertiseChains(slot: Slot): void {
  */
 export function advertiseMore(index: u32): bool {
   const slot = slotAt(index);
-  if (slot.advertisePhase == ROOTS) {
-    advertiseRoots(slot, SCAN_BATCH_SIZE);
-  } else if (slot.advertisePhase != NOTHING) {
-    advertiseChains(slot);
+  for (let left = SCAN_BATCH_SIZE; left > 0 && slot.advertiseAccount != null; left--) {
+    advertiseStep(slot, changetype<Account>(slot.advertiseAccount));
   }
-  return slot.advertisePhase != NOTHING;
+  return slot.advertiseAccount != null;
 }

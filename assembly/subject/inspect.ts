@@ -5,7 +5,7 @@ import { Slot, slotAt } from "../connection/slot";
 import { headOf } from "../memory/buckets";
 import { equalBytes } from "../memory/copy";
 import { subjectScratch } from "../memory/layout";
-import { Account } from "./account";
+import { Account, entriesOf, nodesOf } from "./account";
 import {
   accountOf,
   denyAlso,
@@ -38,7 +38,7 @@ import {
 import { PatternSet } from "./permission-set";
 import { queueBytes } from "./queue-name";
 import { compileShow, freeExtension, newExtension } from "./shadow";
-import { allEntries, Match, SubjectEntry } from "./subject-table";
+import { Match, SubjectEntry } from "./subject-table";
 import {
   findSid,
   newSubscription,
@@ -56,7 +56,7 @@ import {
   Subscription,
   sidBytes,
 } from "./subscription";
-import { allNodes, isValidPattern, TrieNode } from "./trie";
+import { isValidPattern, TrieNode } from "./trie";
 
 /**
  * Adds a subscription, or returns the existing one with this sid. Returns 0 when out of memory or
@@ -370,28 +370,22 @@ function collectNode(record: usize, limit: u32): void {
 /** Collects at most `limit` subscriptions of an account, and returns their count. */
 export function walkAccount(account: Account, limit: u32): u32 {
   clearCollector();
-  const entries = allEntries();
+  const entries = entriesOf(account);
   for (let chain: u32 = 0; chain < entries.chains && collector.count < limit; chain++) {
     let record: usize = load<u32>(headOf(entries, chain));
     while (record != 0) {
       const entry = changetype<SubjectEntry>(record);
-      if (entry.account == account) {
-        collectChain(entry.first, limit);
-      }
+      collectChain(entry.first, limit);
       record = entry.next;
     }
   }
   collectNode(account.root, limit);
-  const nodes = allNodes();
-  const owner = <u32>changetype<usize>(account);
+  const nodes = nodesOf(account);
   for (let chain: u32 = 0; chain < nodes.chains && collector.count < limit; chain++) {
     let record: usize = load<u32>(headOf(nodes, chain));
     while (record != 0) {
-      const node = changetype<TrieNode>(record);
-      if (node.owner == owner) {
-        collectNode(record, limit);
-      }
-      record = node.next;
+      collectNode(record, limit);
+      record = changetype<TrieNode>(record).next;
     }
   }
   return collector.count;

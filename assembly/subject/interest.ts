@@ -5,6 +5,7 @@ import { Slot } from "../connection/slot";
 import { subjectScratch } from "../memory/layout";
 import { Account, bumpGeneration, generationBucket, totals } from "./account";
 import { isFollowed, noteArrival, noteDeparture } from "./interest-feed";
+import { linkAndCount, stopCounting } from "./interest-weight";
 import { clearCollector, collect, collector } from "./match";
 import { freePatternSet } from "./permission";
 import { PatternSet } from "./permission-set";
@@ -25,7 +26,6 @@ import {
 } from "./subject-table";
 import {
   freeSubscription,
-  linkList,
   linkSid,
   linkSlot,
   newSubscription,
@@ -129,8 +129,7 @@ function insertLiteral(
   } else {
     dropMatch(entry);
   }
-  linkList(entryList(entry), subscription);
-  return true;
+  return linkAndCount(entryList(entry), subscription);
 }
 
 function insertPattern(
@@ -146,7 +145,9 @@ function insertPattern(
   const endsInTail = load<u8>(subject + length - 1) == 62;
   const isTail = endsInTail && (length == 1 || load<u8>(subject + length - 2) == 46);
   subscription.flags |= isTail ? SUB_PATTERN | SUB_TAIL : SUB_PATTERN;
-  linkList(list, subscription);
+  if (!linkAndCount(list, subscription)) {
+    return false;
+  }
   account.wildcards++;
   bumpGeneration(account, subject, length);
   return true;
@@ -337,6 +338,7 @@ export function removeSubscription(subscription: Subscription): void {
   if (isFollowed(account)) {
     noteDeparture(account, subscription, subjectScratch, writeSubject(subscription));
   }
+  stopCounting(subscription);
   if (subscription.extension != 0) {
     removeExtension(subscription);
   }

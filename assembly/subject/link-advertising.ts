@@ -60,6 +60,10 @@ const FIVE_BYTES: u64 = 0xffffffffff;
 /** The head of the list of links that carry all accounts. */
 let firstOfAll: u32 = 0;
 
+export function firstLinkOfAll(): u32 {
+  return firstOfAll;
+}
+
 /** Whether any link may need this account's interest changes. */
 export function isAdvertised(account: Account): bool {
   return firstOfAll != 0 || account.firstAdvertising != 0;
@@ -97,6 +101,7 @@ export function endAdvertising(slot: Slot): void {
     return;
   }
   slot.shares = 0;
+  slot.advertiseAccount = null;
   const first = isOfAll(slot) ? firstOfAll : slot.account.firstAdvertising;
   if (first == slot.index) {
     if (isOfAll(slot)) {

@@ -14,7 +14,7 @@ import {
   writeSubject,
 } from "./interest";
 import { isFollowed, noteDeparture } from "./interest-feed";
-import { firstOf, originCluster } from "./interest-weight";
+import { firstOf, originCluster, storeWeight } from "./interest-weight";
 import { hidesAny } from "./permission";
 import {
   findQueueName,
@@ -70,7 +70,7 @@ function setWeight(subscription: Subscription, weight: u32): void {
   if (isFollowed(account)) {
     noteDeparture(account, subscription, subjectScratch, writeSubject(subscription));
   }
-  subscription.max = weight;
+  storeWeight(subscription, weight);
 }
 
 /**

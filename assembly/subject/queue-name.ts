@@ -19,22 +19,15 @@ export class QueueName {
   /** The sequence number of the last message from a link that named this group. */
   namedBy: u32;
   /**
-   * The number of the subscription list for which this group has been weighed, and is still to be
-   * advertised (initial-interest.ts).
+   * The number of the last subscription list for which this group was advertised
+   * (initial-interest.ts).
    */
   advertisedIn: u32;
-  /** The group's weight in that list, apart from the members that are advertised with an origin. */
-  weight: u32;
-  /** The weight of those members, and their origin, which is `MIXED_ORIGINS` if they differ. */
-  leafWeight: u32;
-  leafOrigin: usize;
   /** The address of the account that has this name on links, or 0. */
   account: usize;
   length: u32;
   // then the bytes
 }
-
-export const MIXED_ORIGINS: usize = 1;
 
 const names: Buckets = makeBuckets(memory.data(offsetof<Buckets>()));
 

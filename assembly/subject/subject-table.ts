@@ -1,12 +1,12 @@
-// Implements the table of literal subjects. An entry contains the subscriptions to exactly that
-// subject, and its cached match. An entry without subscriptions is only a cache entry, which the
-// ring (a clock algorithm) may evict.
+// Implements each account's table of literal subjects. An entry contains the subscriptions to
+// exactly that subject, and its cached match. An entry without subscriptions is only a cache entry,
+// which the ring (a clock algorithm) may evict.
 
 import { alloc, free } from "../memory/arena";
-import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
+import { grow, headOf, link, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
 import { CACHE_CAPACITY, cacheRingBase, MAX_CACHE_BYTES } from "../memory/layout";
-import { Account, generationBucket } from "./account";
+import { Account, entriesOf, generationBucket } from "./account";
 
 @unmanaged
 export class SubjectEntry {
@@ -47,8 +47,6 @@ export class Match {
   links: u32;
   // then `total` subscriptions, plain ones first; then start and count of each group
 }
-
-const entries: Buckets = makeBuckets(memory.data(offsetof<Buckets>()));
 
 let ringHand: u32 = 0;
 let cachedEntries: u32 = 0;
@@ -93,12 +91,11 @@ export function findEntry(
   length: usize,
   hash: u32,
 ): SubjectEntry | null {
-  let record: usize = load<u32>(headOf(entries, hash));
+  let record: usize = load<u32>(headOf(entriesOf(account), hash));
   while (record != 0) {
     const entry = changetype<SubjectEntry>(record);
     if (
       entry.hash == hash &&
-      entry.account == account &&
       <usize>entry.length == length &&
       equalBytes(subjectBytes(entry), start, length)
     ) {
@@ -129,6 +126,7 @@ export function makeEntry(
   entry.length = <u16>length;
   entry.bucket = <u8>generationBucket(start, length);
   memory.copy(subjectBytes(entry), start, length);
+  const entries = entriesOf(account);
   if (wantsGrowth(entries)) {
     grow(entries, offsetof<SubjectEntry>("next"), offsetof<SubjectEntry>("hash"));
   }
@@ -165,6 +163,7 @@ function uncache(entry: SubjectEntry): void {
 export function dropEntry(entry: SubjectEntry): void {
   remembered = 0;
   uncache(entry);
+  const entries = entriesOf(entry.account);
   unlink(entries, entry.hash, changetype<usize>(entry), offsetof<SubjectEntry>("next"));
   free(changetype<usize>(entry), offsetof<SubjectEntry>() + <usize>entry.length);
 }
@@ -219,15 +218,11 @@ export function keepMatch(entry: SubjectEntry, match: Match, generation: u32): v
  * Drops all cached entries of an account that has no subscriptions left, so that it can be closed.
  */
 export function dropCachedOf(account: Account): void {
-  for (let position: u32 = 0; position < CACHE_CAPACITY && cachedEntries > 0; position++) {
-    const record: usize = load<u32>(cacheRingBase + ((<usize>position) << 2));
-    if (record != 0 && changetype<SubjectEntry>(record).account == account) {
-      dropEntry(changetype<SubjectEntry>(record));
+  const entries = entriesOf(account);
+  for (let chain: u32 = 0; chain < entries.chains; chain++) {
+    const head = headOf(entries, chain);
+    while (load<u32>(head) != 0) {
+      dropEntry(changetype<SubjectEntry>(<usize>load<u32>(head)));
     }
   }
-}
-
-/** Returns the hash table, for callers that iterate over all entries. */
-export function allEntries(): Buckets {
-  return entries;
 }

@@ -1,11 +1,12 @@
 // Implements the trie of subject patterns, which is used for subscriptions, permissions and
-// mappings. One hash table finds a node by its parent and token, so lookup time does not depend on
+// mappings. A hash table finds a node by its parent and token, so lookup time does not depend on
 // the number of children. Each node has two lists (head, tail): the patterns that end at it, and
 // those that end with `>` directly below it.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
+import { Account, nodesOf } from "./account";
 
 export const DOT: u8 = 46;
 export const STAR: u8 = 42;
@@ -32,7 +33,13 @@ export class TrieNode {
   // then the token
 }
 
-const nodes: Buckets = makeBuckets(memory.data(offsetof<Buckets>()));
+const patternSetNodes: Buckets = makeBuckets(memory.data(offsetof<Buckets>()));
+
+/** Returns the hash table that contains the literal children of this node. */
+function tableBelow(parent: usize): Buckets {
+  const owner: usize = changetype<TrieNode>(parent).owner;
+  return owner == 0 ? patternSetNodes : nodesOf(changetype<Account>(owner));
+}
 
 export function tokenBytes(node: TrieNode): usize {
   return changetype<usize>(node) + offsetof<TrieNode>();
@@ -89,7 +96,7 @@ export function parentOf(node: TrieNode): TrieNode {
 
 export function literalChild(parent: usize, token: usize, tokenLength: usize): usize {
   const hash = hashBytes(token, tokenLength, <u32>parent);
-  let record: usize = load<u32>(headOf(nodes, hash));
+  let record: usize = load<u32>(headOf(tableBelow(parent), hash));
   while (record != 0) {
     const node = changetype<TrieNode>(record);
     if (
@@ -117,6 +124,7 @@ function makeChild(parent: usize, token: usize, tokenLength: usize): usize {
     above.star = <u32>record;
     return record;
   }
+  const nodes = tableBelow(parent);
   if (wantsGrowth(nodes)) {
     grow(nodes, offsetof<TrieNode>("next"), offsetof<TrieNode>("hash"));
   }
@@ -200,7 +208,7 @@ export function pruneNode(bare: usize): void {
     if (node.isStar) {
       above.star = 0;
     } else {
-      unlink(nodes, node.hash, record, offsetof<TrieNode>("next"));
+      unlink(tableBelow(parent), node.hash, record, offsetof<TrieNode>("next"));
       above.literals--;
     }
     free(record, offsetof<TrieNode>() + <usize>node.tokenLength);
@@ -277,9 +285,4 @@ export function hasWildcard(start: usize, length: usize): bool {
     }
   }
   return false;
-}
-
-/** Returns the hash table of all nodes with a literal token, for callers that iterate over them. */
-export function allNodes(): Buckets {
-  return nodes;
 }

@@ -272,6 +272,58 @@ describeFabrics("links are sent", ({ create }) => {
     expect(told(other)).toEqual(["RS- A old.*", "RS- A old.* q", "RS- A old.a"]);
   });
 
+  test("the weight of each queue group, whichever member leaves first", () => {
+    const [other, far] = [link(leaf), link(route)];
+    const client = here.client();
+    client.send("SUB a q 1\r\nSUB a r 2\r\nSUB a q 3\r\nSUB a 4\r\n");
+    far.send("RS+ A a q 5\r\nLS+ lc A a q 7\r\n");
+    expect(told(other).at(-2)).toBe("LS+ a q 14");
+    client.send("UNSUB 1\r\n");
+    expect(told(other)).toEqual(["LS+ a q 13"]);
+    far.send("RS+ A a q 2\r\n");
+    expect(told(other)).toEqual(["LS+ a q 10"]);
+    client.close();
+    expect(told(other)).toEqual(["LS+ a q 9", "LS- a", "LS- a r"]);
+    far.send("RS+ A a q 3\r\n");
+    expect(told(other)).toEqual(["LS+ a q 10"]);
+    far.send("RS- A a q\r\n");
+    expect(told(other)).toEqual(["LS+ a q 7"]);
+    expect(told(link(leaf))).toEqual(["LS+ a q 7"]);
+  });
+
+  test("the interest of their own account in one slice, however large the others are", () => {
+    const many = Array.from(
+      { length: 10_000 },
+      (_, sid) => `SUB a.${sid}${sid % 2 ? ".*" : ""} ${sid}\r\n`,
+    );
+    here.client({ account: here.fabric.openAccount() }).send(many.join(""));
+    here.client().send("SUB a 1\r\nSUB b.* 2\r\nSUB > 3\r\n");
+    const near = link(leaf);
+    near.discard();
+    here.fabric.links.startAdvertising(near.slot);
+    expect(here.fabric.links.advertiseMore(near.slot)).toBeFalse();
+    expect(told(near)).toEqual(["LS+ >", "LS+ a", "LS+ b.*"]);
+  });
+
+  test("the remaining interest, if accounts are closed between two slices", () => {
+    const { fabric } = here;
+    const accounts = Array.from({ length: 400 }, (_, number) => {
+      const account = fabric.openAccount();
+      fabric.links.nameAccount(account, `B${number}`);
+      return account;
+    });
+    here.client({ account: accounts.pop() as never }).send("SUB a 1\r\n");
+    const other = link(route);
+    other.discard();
+    fabric.links.startAdvertising(other.slot);
+    fabric.links.advertiseMore(other.slot);
+    for (const account of accounts) {
+      fabric.closeAccount(account);
+    }
+    broadcast(other);
+    expect(told(other)).toEqual(["RS+ B399 a"]);
+  });
+
   test("nothing after they are closed", () => {
     const [first, second, third] = [link(route), link(route), link(leaf)];
     second.close();
