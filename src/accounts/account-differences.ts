@@ -1,12 +1,14 @@
 // Determines what must be recompiled when account definitions change: the parts of each account
-// that differ, and the imports of every account that imports from them. Unchanged parts keep their
-// compiled objects.
+// that differ, and the imports of every account that the change may affect. Unchanged parts keep
+// their compiled objects.
 
 import type { Gradual } from "../base/gradual.ts";
 import { sameValue } from "../config/diff/same-value.ts";
-import type { AccountOptions } from "../config/options/options.ts";
+import type { AccountOptions, ExportOptions } from "../config/options/options.ts";
+import { collide, isSubset } from "../subjects/overlap.ts";
 import type { CompiledAccount } from "./account.ts";
 import type { AccountToCompile } from "./compile-accounts.ts";
+import { exportsOn } from "./exports.ts";
 import type { Importers } from "./importers.ts";
 
 /** The accounts that currently exist. */
@@ -30,7 +32,11 @@ export interface Differences {
 }
 
 interface Difference extends AccountToCompile {
-  readonly hasSameImportsAndExports: boolean;
+  /**
+   * The importers whose imports may change: none, those of the exports that differ, or all. The
+   * cycle search of any importer follows the account's own imports.
+   */
+  readonly affects: "none" | "some" | "all";
 }
 
 /**
@@ -46,8 +52,10 @@ export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradua
     if (difference !== null) {
       differing.set(name, difference);
     }
-    if (difference?.hasSameImportsAndExports === false) {
+    if (difference?.affects === "all") {
       rewired.add(name);
+    } else if (difference?.affects === "some") {
+      yield* addImportersOfChanges(known, options, rewired);
     }
     yield;
   }
@@ -58,7 +66,8 @@ export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradua
   for (const name of [...others, ...definitions.keys()]) {
     const difference = differing.get(name);
     const before = known.compiledOf(name);
-    const isAffected = affected.has(name) || difference?.mappings === null;
+    const isAffected =
+      affected.has(name) || difference?.mappings === null || difference?.exports === null;
     if (isAffected && difference !== undefined) {
       toCompile.push(difference);
     } else if (isAffected && before !== undefined) {
@@ -69,6 +78,32 @@ export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradua
     yield;
   }
   return { toCompile, alike };
+}
+
+/** Adds the accounts that import a subject whose covering exports differ in the new definition. */
+function* addImportersOfChanges(
+  known: KnownAccounts,
+  exporter: AccountOptions,
+  found: Set<string>,
+): Gradual<void> {
+  const former = known.compiledOf(exporter.name)?.options.exports ?? [];
+  for (const [subject, importers] of known.importers.of(exporter.name)) {
+    if (differOn(former, exporter.exports, subject, isSubset)) {
+      for (const name of importers) {
+        found.add(name);
+      }
+    }
+    yield;
+  }
+}
+
+function differOn(
+  former: readonly ExportOptions[],
+  next: readonly ExportOptions[],
+  pattern: string,
+  relation: (pattern: string, exported: string) => boolean,
+): boolean {
+  return !sameValue(exportsOn(former, pattern, relation), exportsOn(next, pattern, relation));
 }
 
 /** Returns the names that are neither redefined nor removed. */
@@ -105,7 +140,7 @@ function differenceOf(
   removed: ReadonlySet<string>,
 ): Difference | null {
   if (before === null) {
-    return { options, mappings: null, exports: null, hasSameImportsAndExports: false };
+    return { options, mappings: null, exports: null, affects: "all" };
   }
   const former = before.options;
   const offersToRemoved =
@@ -117,12 +152,21 @@ function differenceOf(
   }
   const isMappedAlike = sameValue(former.mappings, options.mappings);
   const isOfferedAlike = !offersToRemoved && sameValue(former.exports, options.exports);
+  const hasSamePaths =
+    hasAllImports &&
+    !offersToRemoved &&
+    sameValue(former.imports, options.imports) &&
+    // A stream import continues a path only where the account exports its subjects again.
+    (isOfferedAlike ||
+      !before.importsAndExports.streamImports.some(({ to }) =>
+        differOn(former.exports, options.exports, to, collide),
+      ));
+  const ofExports = isOfferedAlike ? "none" : "some";
   return {
     options,
     mappings: isMappedAlike ? before.mappings : null,
     exports: isOfferedAlike ? before.importsAndExports : null,
-    hasSameImportsAndExports:
-      isOfferedAlike && hasAllImports && sameValue(former.imports, options.imports),
+    affects: hasSamePaths ? ofExports : "all",
   };
 }
 

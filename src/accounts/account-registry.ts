@@ -272,8 +272,8 @@ export class AccountRegistry {
         continue;
       }
       const before = account.compiled;
-      const hasOtherExporters = !hasSameExporters(before.options, after.options);
-      redefined.push({ account, after, hasOtherExporters });
+      const hasOtherSources = !hasSameSources(before.options, after.options);
+      redefined.push({ account, after, hasOtherSources });
       if (!isSameExceptForUsers(before.options, after.options)) {
         changed.push(account);
       }
@@ -297,8 +297,8 @@ export class AccountRegistry {
       importers.remove(account.options);
       this.#accounts.delete(account.name);
     }
-    for (const { account, after, hasOtherExporters } of redefined) {
-      if (hasOtherExporters) {
+    for (const { account, after, hasOtherSources } of redefined) {
+      if (hasOtherSources) {
         importers.remove(account.options);
         importers.add(after.options);
       }
@@ -315,7 +315,7 @@ export class AccountRegistry {
 interface Redefinition {
   readonly account: Account;
   readonly after: CompiledAccount;
-  readonly hasOtherExporters: boolean;
+  readonly hasOtherSources: boolean;
 }
 
 interface Plan {
@@ -323,11 +323,13 @@ interface Plan {
   readonly redefined: readonly Redefinition[];
 }
 
-function hasSameExporters({ imports }: AccountOptions, { imports: next }: AccountOptions): boolean {
+function hasSameSources({ imports }: AccountOptions, { imports: next }: AccountOptions): boolean {
   return (
     imports === next ||
     (imports.length === next.length &&
-      imports.every(({ account }, at) => account === next[at]?.account))
+      imports.every(
+        ({ account, subject }, at) => account === next[at]?.account && subject === next[at].subject,
+      ))
   );
 }
 

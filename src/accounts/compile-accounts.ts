@@ -11,6 +11,7 @@ import {
   compileExport,
   type Export,
   findExport,
+  keepingIdentity,
   replaceBySubject,
   type ServiceExport,
   type StreamExport,
@@ -33,7 +34,7 @@ export interface AccountToCompile {
 
 export interface OtherAccounts {
   isAccount(name: string): boolean;
-  /** Undefined for an account that does not exist or is among those being compiled. */
+  /** The account as it was last compiled. Undefined if it is new or is being removed. */
   importsAndExportsOf(name: string): ImportsAndExports | undefined;
   readonly hasSystemAccount: boolean;
 }
@@ -173,7 +174,7 @@ function* compileExports(
   for (const option of options.exports.filter((offered) => offered.kind === kind)) {
     const compiled = compileExport(option, deps);
     if (compiled.ok) {
-      addExport(importsAndExports, compiled.value);
+      addExport(importsAndExports, compiled.value, others.importsAndExportsOf(options.name));
     } else {
       errors.push(compiled.refusal);
     }
@@ -182,10 +183,14 @@ function* compileExports(
 }
 
 /** A second export of the same subject replaces the first. */
-function addExport(importsAndExports: OpenImportsAndExports, offer: Export): void {
+function addExport(
+  { streamExports, serviceExports }: OpenImportsAndExports,
+  offer: Export,
+  former: ImportsAndExports | undefined,
+): void {
   if (offer.kind === "stream") {
-    replaceBySubject(importsAndExports.streamExports, offer);
+    replaceBySubject(streamExports, offer);
   } else {
-    replaceBySubject(importsAndExports.serviceExports, offer);
+    replaceBySubject(serviceExports, keepingIdentity(offer, former?.serviceExports ?? []));
   }
 }

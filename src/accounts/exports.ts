@@ -1,6 +1,7 @@
 // Compiles the exports of an account and decides which accounts may import them.
 
 import { accepted, type Result, refused } from "../base/result.ts";
+import { sameValue } from "../config/diff/same-value.ts";
 import type {
   ActivationOptions,
   ActivationRules,
@@ -40,7 +41,7 @@ export interface ServiceExport extends Offer {
 
 export type Export = StreamExport | ServiceExport;
 
-const bySubject: ListIndex<Export> = new ListIndex(({ subject }) => subject);
+const bySubject: ListIndex<Pick<Offer, "subject">> = new ListIndex(({ subject }) => subject);
 
 /** The context needed to validate an export. */
 export interface ExportDeps {
@@ -118,10 +119,35 @@ export function findExport<Kind extends Export>(
   exports: readonly Kind[],
   subject: string,
 ): Kind | null {
-  const covering = bySubject
-    .candidates(isValidSubscription(subject) ? exports : [], subject)
-    .filter((offer) => isValidSubscription(offer.subject) && isSubset(subject, offer.subject));
+  const covering = exportsOn(exports, subject, isSubset);
   return covering.find((offer) => offer.subject === subject) ?? covering[0] ?? null;
+}
+
+/** Returns, in their order, the exports to whose subject the pattern has this relation. */
+export function exportsOn<Item extends Pick<Offer, "subject">>(
+  exports: readonly Item[],
+  pattern: string,
+  relation: (pattern: string, exported: string) => boolean,
+): Item[] {
+  return bySubject
+    .candidates(isValidSubscription(pattern) ? exports : [], pattern)
+    .filter(({ subject }) => isValidSubscription(subject) && relation(pattern, subject));
+}
+
+/**
+ * Returns the former export if it equals this one. Imports that are not compiled again refer to
+ * that object, and loop detection compares exports by identity.
+ */
+export function keepingIdentity(
+  offer: ServiceExport,
+  former: readonly ServiceExport[],
+): ServiceExport {
+  const plain = (one: ServiceExport): object => ({
+    ...one,
+    approved: one.approved && [...one.approved],
+  });
+  const known = findExport(former, offer.subject);
+  return known !== null && sameValue(plain(known), plain(offer)) ? known : offer;
 }
 
 /** Adds an export to the list, in place of an earlier one with the same subject. */

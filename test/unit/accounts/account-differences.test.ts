@@ -63,6 +63,23 @@ describe("a single account changed at run time", () => {
     expect(imported(registry, "B")).toEqual([1, 1]);
   });
 
+  test("updates only the importers of an export that is added or changed", () => {
+    const registry = registryOf([exporter, importer]);
+    put(registry, account("C", { imports: [takesService("A", "né.x")] }));
+    const before = registry.find("B")?.compiled;
+    const offering = (...more: AccountOptions["exports"]): readonly string[] =>
+      names(put(registry, { ...exporter, exports: [...more, ...exporter.exports] }).rerouted);
+    expect(offering(service("other"), stream("s.narrow"))).toEqual(["A"]);
+    expect(offering(service("né.*"))).toEqual(["A", "C"]);
+    expect(imported(registry, "C")).toEqual([0, 1]);
+    expect(offering(service("né.*", { accounts: ["B"] }))).toEqual(["A", "C"]);
+    expect(imported(registry, "C")).toEqual([0, 0]);
+    expect(registry.find("B")?.compiled).toBe(before);
+    expect(registry.find("A")?.importsAndExports.serviceExports.at(-1)).toBe(
+      before?.importsAndExports.serviceImports[0]?.offer ?? expect.unreachable(),
+    );
+  });
+
   test("revokes the imports of a postponed importer at once", () => {
     const registry = registryOf([exporter, importer]);
     registry.put(account("A"), new Set(["B"]));
@@ -188,5 +205,38 @@ describe("a reload recompiles what changed and gives the same result as a fresh 
       }
     }
     expect(accepted).toBeGreaterThan(100);
+  });
+
+  test("when only the exports of one account change", () => {
+    let accepted = 0;
+    let definitions = accountNames.map((name) =>
+      account(name, { exports: [service(">"), stream(">")] }),
+    );
+    const registry = registryOf(definitions);
+    for (let round = 0; round < 1500; round++) {
+      const { name, imports, exports } = anyAccount(one(accountNames));
+      const next = definitions.map((known) => {
+        const kept = known.exports.filter(() => random.below(4) > 0);
+        const change =
+          round % 4 === 0
+            ? { imports }
+            : {
+                exports: one([
+                  [...exports, ...kept],
+                  [...kept, ...exports],
+                ]),
+              };
+        return structuredClone(known.name === name ? { ...known, ...change } : known);
+      });
+      const fresh = AccountRegistry.build(withAccounts(next), random);
+      const reloaded = registry.replace(withAccounts(next));
+      expect(reloaded.ok ? [] : reloaded.refusal).toEqual(fresh.ok ? [] : fresh.refusal);
+      if (fresh.ok) {
+        accepted += 1;
+        definitions = next;
+        expect(seen(registry)).toEqual(seen(fresh.value));
+      }
+    }
+    expect(accepted).toBeGreaterThan(500);
   });
 });
