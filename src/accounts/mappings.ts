@@ -7,7 +7,7 @@ import type { MappingDestination, MappingOptions } from "../config/options/optio
 import type { Random } from "../ports/random.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { PatternTrie } from "../subjects/pattern-trie.ts";
-import { isValidSubject } from "../subjects/subject.ts";
+import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
 import { SubjectTransform, withPlaceholders } from "../subjects/transform.ts";
 
 const wholeWeight = 100;
@@ -34,6 +34,8 @@ export class Mappings {
    * on the number of mappings.
    */
   readonly #positions: PatternTrie<number> = new PatternTrie();
+  /** For each source without wildcards, the mapping that applies to that subject. */
+  readonly #byLiteral: Map<string, Mapping | undefined> = new Map();
   readonly #random: Random;
 
   private constructor(mappings: readonly Mapping[], random: Random) {
@@ -41,6 +43,10 @@ export class Mappings {
     this.#random = random;
     for (const [position, { source }] of mappings.entries()) {
       this.#positions.add(source, position);
+      // Later mappings cannot take precedence.
+      if (!hasWildcard(source)) {
+        this.#byLiteral.set(source, this.#mappingOf(source));
+      }
     }
   }
 
@@ -71,13 +77,12 @@ export class Mappings {
 
   /** Whether any mapping matches the subject, even one that maps it to itself. */
   maps(subject: string): boolean {
-    return this.#positions.match(subject).length > 0;
+    return this.#mappingOf(subject) !== undefined;
   }
 
   /** The subject to publish to instead, the same subject when no mapping matches, or `lost`. */
   select(subject: string, cluster = ""): string | typeof lost {
-    // If several mappings match, the first one configured wins.
-    const mapping = this.#mappings[minOf(this.#positions.match(subject))];
+    const mapping = this.#mappingOf(subject);
     return mapping === undefined
       ? subject
       : this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere, subject);
@@ -85,7 +90,7 @@ export class Mappings {
 
   /** Returns every subject that `select` may return in any cluster. */
   destinationsOf(subject: string): readonly string[] {
-    const mapping = this.#mappings[minOf(this.#positions.match(subject))];
+    const mapping = this.#mappingOf(subject);
     const choices = mapping && [mapping.everywhere, ...mapping.inCluster.values()].flat();
     return choices?.map(({ transform }) => transform.rewrite(subject)) ?? [subject];
   }
@@ -101,6 +106,11 @@ export class Mappings {
     }
     const [choice] = first.everywhere;
     return choice?.below === wholeWeight ? choice.transform : null;
+  }
+
+  /** If several mappings match, the first one configured wins. */
+  #mappingOf(subject: string): Mapping | undefined {
+    return this.#byLiteral.get(subject) ?? this.#mappings[minOf(this.#positions.match(subject))];
   }
 
   #choose(choices: readonly Choice[], subject: string): string | typeof lost {

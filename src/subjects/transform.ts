@@ -44,6 +44,8 @@ export class SubjectTransform {
   readonly #steps: readonly MappingFunction[];
   readonly #random: RandomNumbers;
   readonly #isOpen: boolean;
+  /** The result for every subject, or null if it depends on the subject or on chance. */
+  readonly #constant: string | null;
 
   private constructor(
     source: string,
@@ -58,6 +60,8 @@ export class SubjectTransform {
     this.#isOpen = destination === anyTail || destination.endsWith(`.${anyTail}`);
     this.#steps = this.#isOpen ? steps.slice(0, -1) : steps;
     this.#random = random;
+    const isConstant = !this.#isOpen && steps.every(({ kind }) => kind === "literal");
+    this.#constant = isConstant ? this.#rewrite([]) : null;
   }
 
   /** An empty source means `>`. The refusal is the error message for the operator. */
@@ -130,7 +134,7 @@ export class SubjectTransform {
    * it.
    */
   rewrite(subject: string): string {
-    return this.#rewrite(tokensOf(subject));
+    return this.#constant ?? this.#rewrite(tokensOf(subject));
   }
 
   /**
