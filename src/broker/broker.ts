@@ -650,6 +650,7 @@ function openTraces(deps: TraceDeps): MessageTraces {
         const session = connections.at(slot)?.session;
         return session !== undefined && "remoteName" in session ? session : null;
       },
+      hasLinks: () => connections.hasLinks,
       shadowOf: (detail, exporter) => imports.shadowOf(detail, exporter),
       internalReceiverAt: (subscription) =>
         internalDelivery.internalReceivers?.get(subscription) ?? null,

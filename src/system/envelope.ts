@@ -15,12 +15,20 @@ export interface ReplyError {
   readonly description?: string;
 }
 
+type Entries = Readonly<Record<string, unknown>>;
+
+function sortedOrOmitted(entries: Entries): Entries | undefined {
+  return omitEmpty(sortedMap(entries));
+}
+
 /**
  * Stamps carry a sequence number, so a subscriber to all of a server's messages can detect gaps.
  */
 export class Stamps {
   readonly #view: Pick<SystemView, "identity" | "jetStreamStats">;
   readonly #clock: Clock;
+  /** The maps of the identity are immutable, so each is sorted once. */
+  readonly #sorted: WeakMap<Entries, Entries | undefined> = new WeakMap();
   #sequence = 0;
 
   constructor(view: Pick<SystemView, "identity" | "jetStreamStats">, clock: Clock) {
@@ -40,8 +48,8 @@ export class Stamps {
       domain: omitEmpty(identity.domain),
       ver: identity.version,
       tags: omitEmpty(identity.tags),
-      metadata: omitEmpty(sortedMap(identity.metadata)),
-      feature_flags: omitEmpty(sortedMap(identity.featureFlags)),
+      metadata: this.#sorted.getOrInsertComputed(identity.metadata, sortedOrOmitted),
+      feature_flags: this.#sorted.getOrInsertComputed(identity.featureFlags, sortedOrOmitted),
       jetstream: hasJetStream,
       flags: hasJetStream ? jetStreamFlags : 0,
       seq: this.#sequence,

@@ -103,6 +103,10 @@ export class ConnectionRegistry {
     return this.#links;
   }
 
+  get hasLinks(): boolean {
+    return this.#links.size > 0;
+  }
+
   /**
    * `Link.backlogMillis` of the slot, or 0 if it is no link or has had no input since that time.
    */

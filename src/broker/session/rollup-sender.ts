@@ -2,13 +2,20 @@
 // leader on another server logs. Subscribers see the header too, so the user and address appear
 // only in the log of the sender's server. Streams remove the header before they store the message.
 
+import { textOfBytes } from "../../base/text.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { headerEntries, withOnlyHeader, withoutHeader } from "../../protocol/headers.ts";
 import { type Requester, requestInfoHeader } from "../imports/request-info.ts";
 
+const rollupHeader = "Nats-Rollup";
+
 export function isFullRollup(headers: Uint8Array): boolean {
-  return headerEntries(headers).some(
-    ([name, value]) => name === "Nats-Rollup" && value.toLowerCase() === "all",
+  // Most blocks lack the header, and need not be split.
+  return (
+    textOfBytes(headers).includes(rollupHeader) &&
+    headerEntries(headers).some(
+      ([name, value]) => name === rollupHeader && value.toLowerCase() === "all",
+    )
   );
 }
 

@@ -47,6 +47,7 @@ export interface TraceDeps {
   readonly random: Random;
   receiverAt(slot: SlotIndex): TracedReceiver | null;
   linkAt(slot: SlotIndex): Link | null;
+  hasLinks(): boolean;
   /**
    * Returns the import that a shadow subscription in this account belongs to, or null if it no
    * longer exists.
@@ -100,6 +101,10 @@ function untilHop(headers: Uint8Array, start: string): Uint8Array {
   return withOnlyHeader(headers, traceHop, start).subarray(0, -twoLineEnds);
 }
 
+function isOfConnection({ slot }: SubscriptionDetail): boolean {
+  return slot !== noSlot;
+}
+
 function slotsOf(chosen: readonly SubscriptionDetail[]): ReadonlySet<SlotIndex> {
   return new Set(chosen.map(({ slot }) => slot));
 }
@@ -120,8 +125,8 @@ export class DeliveryTrace implements ImportTrace {
   // --- messages that are delivered
 
   /** Like `watch`, for the original publish, to which stream imports apply. */
-  watchPublish(published: Published, send: () => number): number {
-    return this.#watch({ ...published, isImported: false, passed: [] }, send);
+  watchPublish({ account, subject, groups }: Published, send: () => number): number {
+    return this.#watch({ account, subject, groups, isImported: false, passed: [] }, send);
   }
 
   watch(account: Account, subject: string, send: () => number): number {
@@ -159,8 +164,15 @@ export class DeliveryTrace implements ImportTrace {
     const { fabric } = this.#deps;
     const listening = this.#listening(leg);
     const { result, chosen, passedTo } = this.#sendOn(listening, send, false);
+    this.#record.advanceTime();
     if (passedTo !== noSlot) {
       this.#noteLinks([passedTo], () => "");
+      return result;
+    }
+    const { here, linked } = listening;
+    if (linked.length === 0 && result === here.length && here.every(isOfConnection)) {
+      // Every subscription has received the message, so their counts need not be compared.
+      this.#noteReceivers(leg, here, () => true);
       return result;
     }
     const counts = new Map<SubscriptionRef, number>();
@@ -171,10 +183,10 @@ export class DeliveryTrace implements ImportTrace {
     const hasReceived: HasReceived = ({ ref, delivered }) =>
       (counts.get(ref) ?? delivered + 1) > delivered;
     if (result >= 0) {
-      this.#noteReceivers(leg, withoutGroupsOf(chosen, listening.here), hasReceived);
+      this.#noteReceivers(leg, withoutGroupsOf(chosen, here), hasReceived);
       this.#noteLinks(slotsOf(chosen), (link) =>
         link.takesTraces
-          ? listening.linked.some((one) => one.slot === link.connection.slot && hasReceived(one))
+          ? linked.some((one) => one.slot === link.connection.slot && hasReceived(one))
             ? ""
             : undelivered.closed
           : endsThere,
@@ -185,18 +197,23 @@ export class DeliveryTrace implements ImportTrace {
 
   #listening({ account, subject, groups }: Published): Listening {
     const { fabric, linkAt } = this.#deps;
-    const all = fabric
-      .match(account.index, subject)
-      .filter(({ queue }) => queue === "" || groups === null || groups.includes(queue));
-    const isLinked = ({ slot }: SubscriptionDetail): boolean =>
-      slot !== noSlot && linkAt(slot) !== null;
-    return { here: all.filter((one) => !isLinked(one)), linked: all.filter(isLinked) };
+    const here: SubscriptionDetail[] = [];
+    const linked: SubscriptionDetail[] = [];
+    for (const one of fabric.match(account.index, subject)) {
+      if (one.queue === "" || groups === null || groups.includes(one.queue)) {
+        (isOfConnection(one) && linkAt(one.slot) !== null ? linked : here).push(one);
+      }
+    }
+    return { here, linked };
   }
 
   /** Sends the message, with a different hop header for each link. */
   #sendOn({ linked }: Listening, send: () => number, isOnly: boolean): LinkedDelivery {
     if (linked.length === 0 && isOnly) {
       return { result: 0, chosen: [], passedTo: noSlot };
+    }
+    if (!this.#deps.hasLinks()) {
+      return { result: send(), chosen: [], passedTo: noSlot };
     }
     const { hops, hopStart } = this.#record;
     const headers = untilHop(this.#message.headers, hopStart);
@@ -419,7 +436,10 @@ function partsOf(listening: readonly SubscriptionDetail[]): {
   readonly plain: readonly SubscriptionDetail[];
   readonly groups: readonly (readonly SubscriptionDetail[])[];
 } {
-  const plain = listening.filter(({ queue }) => queue === "");
   const grouped = listening.filter(({ queue }) => queue !== "");
+  if (grouped.length === 0) {
+    return { plain: listening, groups: [] };
+  }
+  const plain = listening.filter(({ queue }) => queue === "");
   return { plain, groups: [...Map.groupBy(grouped, ({ queue }) => queue).values()] };
 }

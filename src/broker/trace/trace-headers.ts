@@ -1,9 +1,8 @@
 // Parses the message tracing headers (ADR-41) in the same way as nats-server. The caller decides
 // whether to grant the request.
 
-import { textOfBytes } from "../../base/text.ts";
+import { compareText, textOfBytes } from "../../base/text.ts";
 import { trim } from "../../base/trim.ts";
-import { sortedMap } from "../../formats/go-json.ts";
 
 export const traceDestination = "Nats-Trace-Dest";
 /**
@@ -57,7 +56,7 @@ export function readTraceRequest(block: Uint8Array): TraceRequest | null {
     hop: firstOf(lines, traceHop),
     originAccount: firstOf(lines, originAccount),
     encodings: firstOf(lines, acceptEncoding).toLowerCase(),
-    headers: sortedMap(readableHeaders(lines)),
+    headers: readableHeaders(lines),
   };
 }
 
@@ -84,10 +83,16 @@ function linesOf(block: string): Lines {
   return lines;
 }
 
+/** Sorts the keys, as Go's encoder does. The result has no prototype, so that any key is valid. */
 function readableHeaders(lines: Lines): Readonly<Record<string, readonly string[]>> {
-  const byKey = Map.groupBy(lines, ([key]) => key);
-  const values = [...byKey].map(([key, of]) => [key, of.map(([, value]) => value)]);
-  return Object.fromEntries(values);
+  const headers: Record<string, string[]> = Object.create(null);
+  const sorted = lines.length > 1 ? lines.toSorted((a, b) => compareText(a[0], b[0])) : lines;
+  for (const line of sorted) {
+    const values = headers[line[0]] ?? [];
+    values.push(line[1]);
+    headers[line[0]] = values;
+  }
+  return headers;
 }
 
 function afterWhitespace(text: string, start: number): number {
@@ -99,7 +104,12 @@ function afterWhitespace(text: string, start: number): number {
 }
 
 function firstOf(lines: Lines, wanted: string): string {
-  return lines.find(([key]) => key === wanted)?.[1] ?? "";
+  for (const line of lines) {
+    if (line[0] === wanted) {
+      return line[1];
+    }
+  }
+  return "";
 }
 
 /**

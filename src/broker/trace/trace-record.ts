@@ -49,7 +49,9 @@ export class TraceRecord {
   readonly #origin: TracedConnection;
   readonly #events: object[] = [];
   readonly #subject: string;
-  readonly #startNanos: bigint;
+  readonly #startTime: string;
+  /** The time of the next events. Those of one delivery share it. */
+  #time: string;
   /** The number of links to which the message was, or would have been, sent. */
   #hops = 0;
   /** The error that stopped the message at ingress. */
@@ -67,7 +69,13 @@ export class TraceRecord {
     this.#messageSize = messageSize;
     this.#origin = origin;
     this.#subject = subject;
-    this.#startNanos = clock.wallNanos();
+    this.#startTime = goTime(clock.wallNanos());
+    this.#time = this.#startTime;
+  }
+
+  /** Call this after a delivery, before its events are recorded. */
+  advanceTime(): void {
+    this.#time = goTime(this.#clock.wallNanos());
   }
 
   /** Records that the message was rejected. */
@@ -76,17 +84,17 @@ export class TraceRecord {
   }
 
   mapped(to: string): void {
-    this.#add("sm", { to });
+    this.#events.push({ type: "sm", ts: this.#time, to });
   }
 
   /** Records that the message entered an account through a stream import. */
   exported(account: string, to: string): void {
-    this.#add("se", { acc: account, to });
+    this.#events.push({ type: "se", ts: this.#time, acc: account, to });
   }
 
   /** Records that the message passed through a service import, in either direction. */
   imported(account: string, from: string, to: string): void {
-    this.#add("si", { acc: account, from, to });
+    this.#events.push({ type: "si", ts: this.#time, acc: account, from, to });
   }
 
   get hops(): number {
@@ -105,7 +113,9 @@ export class TraceRecord {
    */
   linked({ kind, cid, name, account }: TracedConnection, error: string): void {
     this.#hops += 1;
-    this.#add("eg", {
+    this.#events.push({
+      type: "eg",
+      ts: this.#time,
       kind,
       cid,
       name: omitEmpty(name),
@@ -117,7 +127,9 @@ export class TraceRecord {
 
   egress({ to, subject, queue, error }: Egress): void {
     const { kind, cid, name, account } = to;
-    this.#add("eg", {
+    this.#events.push({
+      type: "eg",
+      ts: this.#time,
       kind,
       cid,
       name: omitEmpty(name),
@@ -129,7 +141,9 @@ export class TraceRecord {
   }
 
   kept({ stream, subject, hasNoInterest }: KeptTrace): void {
-    this.#add("js", {
+    this.#events.push({
+      type: "js",
+      ts: this.#time,
       stream,
       subject: omitEmpty(subject),
       nointerest: omitEmpty(hasNoInterest),
@@ -153,7 +167,7 @@ export class TraceRecord {
     const { kind, cid, name, account } = this.#origin;
     return {
       type: "in",
-      ts: goTime(this.#startNanos),
+      ts: this.#startTime,
       kind,
       cid,
       name: omitEmpty(name),
@@ -161,9 +175,5 @@ export class TraceRecord {
       subj: this.#subject,
       error: omitEmpty(this.#error),
     };
-  }
-
-  #add(type: string, event: object): void {
-    this.#events.push({ type, ts: goTime(this.#clock.wallNanos()), ...event });
   }
 }

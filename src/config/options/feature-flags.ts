@@ -9,6 +9,12 @@ export const knownFeatureFlags: Readonly<Record<string, boolean>> = {
   js_snapshot_sources: false,
 };
 
+/** By the configured flags, which a reload replaces. Every system event lists them. */
+const reported: WeakMap<
+  Readonly<Record<string, boolean>>,
+  Readonly<Record<string, boolean>>
+> = new WeakMap();
+
 /** Returns no lines if no flag is set. Unknown flags are accepted, and are reported only here. */
 export function featureFlagLines(flags: Readonly<Record<string, boolean>>): readonly string[] {
   const names = Object.keys(flags).sort();
@@ -38,6 +44,12 @@ function choiceOf(name: string, isOn: boolean): string {
  * concern nats-server's internals. Unknown flags are omitted.
  */
 export function reportedFeatureFlags(
+  configured: Readonly<Record<string, boolean>>,
+): Readonly<Record<string, boolean>> {
+  return reported.getOrInsertComputed(configured, withDefaults);
+}
+
+function withDefaults(
   configured: Readonly<Record<string, boolean>>,
 ): Readonly<Record<string, boolean>> {
   return Object.fromEntries(
