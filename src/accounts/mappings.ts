@@ -8,6 +8,7 @@ import type { Random } from "../ports/random.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { PatternTrie } from "../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
+import { tokensOf } from "../subjects/tokens.ts";
 import { SubjectTransform, withPlaceholders } from "../subjects/transform.ts";
 
 const wholeWeight = 100;
@@ -82,10 +83,18 @@ export class Mappings {
 
   /** The subject to publish to instead, the same subject when no mapping matches, or `lost`. */
   select(subject: string, cluster = ""): string | typeof lost {
-    const mapping = this.#mappingOf(subject);
-    return mapping === undefined
-      ? subject
-      : this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere, subject);
+    if (this.isEmpty) {
+      return subject;
+    }
+    const literal = this.#byLiteral.get(subject);
+    const tokens = literal === undefined ? tokensOf(subject) : undefined;
+    const mapping =
+      tokens === undefined ? literal : this.#firstOf(this.#positions.matchTokens(tokens));
+    if (mapping === undefined) {
+      return subject;
+    }
+    const transform = this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere);
+    return transform?.rewrite(subject, tokens) ?? lost;
   }
 
   /** Returns every subject that `select` may return in any cluster. */
@@ -100,7 +109,7 @@ export class Mappings {
    * no such single transform.
    */
   fixedTransformOf(pattern: string): SubjectTransform | null {
-    const first = this.#mappings[minOf(this.#positions.colliding(pattern))];
+    const first = this.#firstOf(this.#positions.colliding(pattern));
     if (first === undefined || !isSubset(pattern, first.source) || first.inCluster.size > 0) {
       return null;
     }
@@ -108,20 +117,25 @@ export class Mappings {
     return choice?.below === wholeWeight ? choice.transform : null;
   }
 
-  /** If several mappings match, the first one configured wins. */
   #mappingOf(subject: string): Mapping | undefined {
-    return this.#byLiteral.get(subject) ?? this.#mappings[minOf(this.#positions.match(subject))];
+    return this.#firstOf(this.#positions.match(subject));
   }
 
-  #choose(choices: readonly Choice[], subject: string): string | typeof lost {
+  /** If several mappings match, the first one configured wins. */
+  #firstOf(positions: readonly number[]): Mapping | undefined {
+    return positions.length === 0 ? undefined : this.#mappings[minOf(positions, positions[0])];
+  }
+
+  /** Returns null if the message is dropped. */
+  #choose(choices: readonly Choice[]): SubjectTransform | null {
     const first = choices[0];
     const drawn = first?.below === wholeWeight ? 0 : this.#random.below(wholeWeight);
     for (const choice of choices) {
       if (drawn < choice.below) {
-        return choice.transform.rewrite(subject);
+        return choice.transform;
       }
     }
-    return lost;
+    return null;
   }
 }
 

@@ -110,7 +110,10 @@ export class PatternTrie<Value> {
     ) {
       return [];
     }
-    const tokens = tokensOf(subject);
+    return this.matchTokens(tokensOf(subject));
+  }
+
+  matchTokens(tokens: readonly string[]): Value[] {
     return tokens.includes("") ? [] : search(this.#root, tokens, "subject");
   }
 

@@ -3,7 +3,6 @@
 
 import { unreachable } from "../base/assert.ts";
 import { fnvOfBytes } from "../base/fnv.ts";
-import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { textAt, utf8Bytes } from "../base/text.ts";
 import {
@@ -131,10 +130,10 @@ export class SubjectTransform {
 
   /**
    * Rewrites a pattern or subject without checking it. The caller must know that the source covers
-   * it.
+   * it. A caller that has already split the subject passes its tokens.
    */
-  rewrite(subject: string): string {
-    return this.#constant ?? this.#rewrite(tokensOf(subject));
+  rewrite(subject: string, tokens?: readonly string[]): string {
+    return this.#constant ?? this.#rewrite(tokens ?? tokensOf(subject));
   }
 
   /**
@@ -155,11 +154,17 @@ export class SubjectTransform {
   }
 
   #rewrite(tokens: readonly string[]): string {
-    const written = this.#steps.map((step) => this.#tokenFor(step, tokens));
-    if (this.#isOpen) {
-      pushAll(written, tokens.slice(this.#sourceTokens.length - 1));
+    let written: string | null = null;
+    for (const step of this.#steps) {
+      const token = this.#tokenFor(step, tokens);
+      written = written === null ? token : `${written}.${token}`;
     }
-    return written.join(".");
+    const tailStart = this.#sourceTokens.length - 1;
+    if (!this.#isOpen || tailStart >= tokens.length) {
+      return written ?? "";
+    }
+    const tail = tokens.slice(tailStart).join(".");
+    return written === null ? tail : `${written}.${tail}`;
   }
 
   #tokenFor(step: MappingFunction, tokens: readonly string[]): string {
