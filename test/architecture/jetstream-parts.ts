@@ -54,6 +54,7 @@ export const parts: readonly Part[] = [
       "message-source.ts",
       "record-pass.ts",
       "record-view.ts",
+      "removal-batch.ts",
       "search-costs.ts",
       "subject-chains.ts",
       "time-search.ts",

@@ -311,6 +311,17 @@ export interface MessageStore {
    */
   removeBelow(first: number): number;
   /**
+   * Reads the messages from `from` to before `below` in one pass, and removes the matches. It may
+   * stop early instead of throwing, and returns the sequence from which the caller must continue.
+   * `onRemoved` must not use the store.
+   */
+  removeMatching?(
+    filter: SubjectFilter,
+    from: number,
+    below: number,
+    onRemoved: (sequence: number) => void,
+  ): number;
+  /**
    * Announces that the messages below this sequence will be removed one by one, so that the store
    * can read them as one range.
    */

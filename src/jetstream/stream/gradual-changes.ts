@@ -6,7 +6,7 @@ import { maxStepCost } from "../store/index/search-costs.ts";
 import type { StoreSearch } from "../store/message-store.ts";
 import type { Committer } from "./committer.ts";
 
-/** The most messages that one step removes. That takes a few milliseconds at most. */
+/** The most messages that one step removes one by one. That takes a few milliseconds at most. */
 export const maxRemovalsPerStep = 250;
 /**
  * After this many steps, or one step's worth of searching, the next one waits until their entries
@@ -70,6 +70,11 @@ export class GradualChanges {
       this.#unappliedSteps++;
     }
     return isAllowed;
+  }
+
+  /** Reports that applying the running step's entries costs as much as this many steps. */
+  countAs(steps: number): void {
+    this.#unappliedSteps += steps - 1;
   }
 
   /** Calls each step one last time. The caller has made sure that they all give up. */

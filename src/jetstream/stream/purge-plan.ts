@@ -3,6 +3,8 @@
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { firstWhere } from "../../base/lists.ts";
+import { blockBytes } from "../../storage/block/block.ts";
+import { recordOverhead } from "../../storage/log/record.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { linkCost, maxStepCost } from "../store/index/search-costs.ts";
 import { largestJump, type MessageStore } from "../store/message-store.ts";
@@ -106,6 +108,33 @@ export function* cutBehind(
     }
   }
   return { below, messages, ranges };
+}
+
+/**
+ * Reads about one message of each block in the range, so that its removal will not wait for the
+ * disk. It pauses only at cold records.
+ */
+export function* loadRange(store: MessageStore, from: number, below: number): Gradual<void> {
+  if (store.removalLoads === undefined) {
+    return;
+  }
+  const { bytes, messages } = store.state;
+  const view = store.search.stepView;
+  for (let next = from; next < below; ) {
+    try {
+      if (!store.describeNext(SubjectFilter.all, next, view, below - 1)) {
+        return;
+      }
+      // A message whose head is cached has no block.
+      const restBytes = view.recordsEnd > 0 ? view.recordsEnd - view.recordStart : blockBytes;
+      const ownBytes = recordOverhead + view.bodyStart + view.bodyLength - view.subjectStart;
+      const following = restBytes / Math.max(ownBytes, bytes / Math.max(1, messages));
+      next = view.sequence + Math.max(1, Math.floor(following));
+    } catch (failure) {
+      next = Math.max(next, coldSequence(failure, view));
+      yield;
+    }
+  }
 }
 
 /**

@@ -25,6 +25,11 @@ export const maxIndividualNotifications = 16;
  */
 const progressMessages = 2048;
 const progressSequences = 8192;
+/**
+ * In a step of a purge with at most this many messages, the matches are searched one by one,
+ * because their positions may be cached.
+ */
+const maxSearchedMessages = 512;
 
 const noListeners: readonly StreamListener[] = [];
 
@@ -185,11 +190,7 @@ export class Removal {
       if (isAll(filter)) {
         return this.#removeSilentlyBelow(below);
       }
-      return this.#adjustingBacklogs(() =>
-        hasWildcard(filter)
-          ? this.#clearMatching(SubjectFilter.of(filter), from, below)
-          : this.#removeSubject(filter, below, false),
-      );
+      return this.#adjustingBacklogs(() => this.#clearMatching(filter, from, below));
     } catch (failure) {
       return this.#interrupted(failure, { kind: "purge", filter, below, isFew: false }, messages);
     }
@@ -354,11 +355,17 @@ export class Removal {
     return removed;
   }
 
-  #clearMatching(wanted: SubjectFilter, from: number, below: number): number {
-    const message = this.#message;
-    let removed = 0;
-    let next = from;
-    while (next < below && this.#store.describeNext(wanted, next, message, below - 1)) {
+  #clearMatching(filter: string, from: number, below: number): number {
+    const [store, message, wanted] = [this.#store, this.#message, SubjectFilter.of(filter)];
+    const { messages } = store.state;
+    const isLong = store.index.countBetween(from, below - 1) > maxSearchedMessages;
+    const onRemoved = (sequence: number): void => this.#removedIds?.removed(sequence);
+    let next = isLong ? (store.removeMatching?.(wanted, from, below, onRemoved) ?? from) : from;
+    let removed = messages - store.state.messages;
+    if (!hasWildcard(filter)) {
+      return removed + this.#removeSubject(filter, below, false);
+    }
+    while (next < below && store.describeNext(wanted, next, message, below - 1)) {
       next = message.sequence + 1;
       removed += this.#removeSilently(message.sequence, false) ? 1 : 0;
     }

@@ -7,6 +7,7 @@ import type { Timers } from "../../ports/timers.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
+import { maxBatchMessages } from "../store/index/removal-batch.ts";
 import { averageRecordCost, endOfRange, maxStepCost } from "../store/index/search-costs.ts";
 import { describeMessage } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -15,13 +16,14 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import { type Cut, cutBehind, firstKept } from "./purge-plan.ts";
+import { type Cut, cutBehind, firstKept, loadRange } from "./purge-plan.ts";
 import { stepWith } from "./scans.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
 import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "./stream-entry.ts";
 
 export interface RemovalTarget {
   readonly store: MessageStore;
+  readonly config: { readonly allowMessageTtl: boolean };
   readonly timers: Timers;
   readonly isAlive: boolean;
   readonly isReplicated: boolean;
@@ -46,6 +48,19 @@ const maxWindowCost = 512;
 const baseEntryCost = 32;
 /** The further cost of logging and replicating it. */
 const loggingCost = 32;
+/**
+ * While at least one of this many messages matches, the leader proposes whole ranges without
+ * searching them first.
+ */
+const denseShare = 16;
+/** Each such number of messages in a range counts as one step of a gradual change. */
+const rangeMessagesPerStep = 512;
+/**
+ * The further cost of a message in a range: if it needs a tombstone or its own update of the
+ * subject tree, and if its deadline may have to leave the queue of TTLs.
+ */
+const scatteredCost = 3;
+const ttlCost = 28;
 
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
 
@@ -168,7 +183,11 @@ class WidePurge {
   readonly #filter: string;
   readonly #wanted: SubjectFilter;
   readonly #request: PurgeRequest;
+  /** The cost of each message in a range that follows from the stream's consumers and TTLs. */
+  readonly #messageCost: number;
   readonly #entryCost: number;
+  /** Whether many of the last range's messages have matched. */
+  #isDense = false;
   #cachedMatches: Disposable | null = null;
   #steps: Gradual<void> | null = null;
   #hasProposed = false;
@@ -178,7 +197,7 @@ class WidePurge {
   #mayWait = true;
 
   private constructor(
-    { store, isReplicated, listenerCount }: RemovalTarget,
+    { store, config, isReplicated, listenerCount }: RemovalTarget,
     request: PurgeRequest,
     wanted: SubjectFilter,
   ) {
@@ -188,6 +207,7 @@ class WidePurge {
     this.#isReplicated = isReplicated;
     this.#filter = wanted.isAll ? "" : request.filter;
     this.#wanted = wanted;
+    this.#messageCost = listenerCount / 4 + (config.allowMessageTtl ? ttlCost : 0);
     this.#entryCost = baseEntryCost + listenerCount;
     this.#request = { ...request, sequence: below };
   }
@@ -313,17 +333,21 @@ class WidePurge {
       if (from >= limit) {
         return;
       }
+      if (wanted.isAll || this.#isDense) {
+        next = yield* this.#proposeRange(propose, from, limit);
+        changes.countAs(Math.ceil(this.#rangeMessages / rangeMessagesPerStep));
+        yield;
+        [removalsLeft, costBefore, followerCost] = [maxRemovalsPerStep, store.search.cost, 0];
+        continue;
+      }
       const span = Math.ceil(maxWindowCost / averageRecordCost(store.state));
-      const end = endOfRange(
-        store,
-        from,
-        Math.max(span, wanted.isAll ? maxRemovalsPerStep : 0),
-        limit,
-      );
+      const end = endOfRange(store, from, span, limit);
+      const examined = store.index.countBetween(from, end - 1);
       const cut = yield* this.#search(
         cutBehind(store, wanted, from, removalsLeft, end, this.#maxSkipped),
       );
       followerCost += this.#proposeCut(propose, cut);
+      this.#isDense = cut.messages >= denseShare && cut.messages * denseShare >= examined;
       removalsLeft -= cut.messages;
       next = removalsLeft === 0 ? cut.below : end;
       // Each further step would cost another sync.
@@ -339,6 +363,29 @@ class WidePurge {
         followerCost = 0;
       }
     }
+  }
+
+  /** Proposes the removal of the matches among one step's worth of messages. Returns their end. */
+  *#proposeRange(propose: Propose, from: number, limit: number): Gradual<number> {
+    const store = this.#store;
+    const end = Math.min(limit, store.state.lastSequence + 1);
+    const below = endOfRange(store, from, this.#rangeMessages, end);
+    yield* this.#search(loadRange(store, from, below));
+    const examined = store.index.countBetween(from, below - 1);
+    this.#hasProposed = true;
+    propose({ kind: "clear", filter: this.#filter, from, below }, (removed) => {
+      this.#isDense = removed !== "unavailable" && removed * denseShare >= examined;
+      this.#onCleared(removed);
+    });
+    return below;
+  }
+
+  /** The store removes a range in batches. Its oldest messages are the cheapest to remove. */
+  get #rangeMessages(): number {
+    const { state } = this.#store;
+    const isScattered = !this.#wanted.isAll || state.subjects > maxStepCost;
+    const cost = averageRecordCost(state) + this.#messageCost + (isScattered ? scatteredCost : 0);
+    return Math.max(maxRemovalsPerStep, Math.floor(maxBatchMessages / cost));
   }
 
   /**

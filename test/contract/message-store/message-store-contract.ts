@@ -143,6 +143,8 @@ class Pair {
       this.#append();
     } else if (kind < 60) {
       this.#appendRun();
+    } else if (kind < 64) {
+      this.#removeMatching(dice.pick(filters), near, this.#nearSequence());
     } else if (kind < 90) {
       expect(this.store.remove(near, dice.below(2) === 0)).toBe(this.plain.remove(near));
     } else if (kind < 93) {
@@ -224,6 +226,22 @@ class Pair {
     if (filter.literal !== null) {
       const own = this.plain.subjects(filter)[0]?.[1] ?? null;
       expect(this.store.subjectTotals(filter.literal)).toEqual(own);
+    }
+  }
+
+  /** The store may stop at any sequence. */
+  #removeMatching(filter: SubjectFilter, from: number, below: number): void {
+    const reported: number[] = [];
+    const next = this.store.removeMatching?.(filter, from, below, (at) => reported.push(at));
+    const end = Math.min(next ?? from, below);
+    const matches = this.plain.messages
+      .filter(
+        ({ sequence, subject }) => sequence >= from && sequence < end && filter.matches(subject),
+      )
+      .map(({ sequence }) => sequence);
+    expect(reported).toEqual(matches);
+    for (const sequence of matches) {
+      this.plain.remove(sequence);
     }
   }
 
@@ -313,6 +331,32 @@ export function messageStoreContract(name: string, open: OpenStore): void {
   describe(`a message store (${name})`, () => {
     test("agrees with a plain list after any calls", async () => {
       await compareWithPlainList(open);
+    });
+
+    test("removes ranges with more messages and subjects than one batch takes", async () => {
+      const opened = await open(1);
+      const plain = new PlainStore(1, ({ subject }) =>
+        messageCost(opened.cost, utf8Length(subject), 0, 0),
+      );
+      for (let sequence = 1; sequence <= 20_000; sequence++) {
+        const isLong = sequence > 9000 && sequence < 10_000;
+        const subject = isLong ? `${"é".repeat(200)}.${sequence}` : `s.${sequence % 300}`;
+        const message = newMessage({ sequence, timeMicros: sequence, subject });
+        plain.append(message);
+        opened.store.append(runOfOne(message));
+      }
+      await opened.commit();
+      expect(opened.store.removeBelow(19_500)).toBe(plain.removeBelow(19_500));
+      const compare = (store: MessageStore): void => {
+        expect(stateOf(store)).toEqual(plain.state);
+        for (const [subject, totals] of plain.subjects(SubjectFilter.all)) {
+          expect(store.subjectTotals(subject)).toEqual(totals);
+        }
+      };
+      compare(opened.store);
+      await opened.commit();
+      compare((await opened.reopen?.()) ?? opened.store);
+      await opened.dispose();
     });
 
     test("keeps any text in subjects and headers, and finds it after a restart", async () => {

@@ -426,6 +426,30 @@ export class FileStore implements MessageStore {
     return before - state.messages;
   }
 
+  removeMatching(
+    filter: SubjectFilter,
+    from: number,
+    below: number,
+    onRemoved: (sequence: number) => void,
+  ): number {
+    const { state } = this.index;
+    const { firstSequence } = state;
+    const start = this.index.nextPresent(from);
+    if (this.#log.failure !== null || this.tier.active !== null || !this.#removal.takesBatches) {
+      return from;
+    }
+    const next = this.#removal.removeMatching(filter, start, below, (sequence) => {
+      this.#pins?.beforeRemoval(sequence, sequence + 1);
+      onRemoved(sequence);
+    });
+    if (state.firstSequence > firstSequence) {
+      this.#log.removeBelow(state.firstSequence);
+      this.#log.dropHead();
+      this.#readFirstTime();
+    }
+    return next;
+  }
+
   // --- reading
 
   nextPresent(from: number): number {

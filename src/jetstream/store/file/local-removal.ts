@@ -2,18 +2,27 @@
 // messages leave as a range, and are described by their heads (storage/segment/record-heads.ts), so
 // a stream at its limit does not read them.
 
+import type { Block } from "../../../storage/block/block.ts";
 import type { Records } from "../../../storage/block/single-record.ts";
+import {
+  fieldOffset,
+  readUint64,
+  recordKind,
+  recordOverhead,
+} from "../../../storage/log/record.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
 import { RecordHead } from "../../../storage/segment/head-page.ts";
 import { type MessageIndex, unknownNeighbour } from "../index/message-index.ts";
 import { fillViewFromHead, sequenceBack } from "../index/record-view.ts";
+import { maxBatchMessages, maxBatchSpan, RemovalBatch } from "../index/removal-batch.ts";
 import { type CostKind, messageCost } from "../message-cost.ts";
 import { MessageView } from "../message-view.ts";
-import { type ReadErrorLog, unavailableOrRethrow } from "../unreadable.ts";
+import type { SubjectFilter } from "../subject-filter.ts";
+import type { ReadErrorLog } from "../unreadable.ts";
 import type { LostList } from "./lost-list.ts";
 
 /** Heads are prepared up to this many sequences after the first message. */
-const maxHeadsAhead = 2048;
+const maxHeadsAhead = maxBatchMessages;
 /** The share of gaps is taken from at least this many sequences. */
 const minSampledSequences = 64;
 
@@ -30,6 +39,9 @@ export interface LocalRemovalDeps {
 
 export class LocalRemoval {
   readonly #deps: LocalRemovalDeps;
+  /** The block that `#collect` is reading, and the offset of its next record. */
+  #block: Block | null = null;
+  #at = 0;
 
   constructor(deps: LocalRemovalDeps) {
     this.#deps = deps;
@@ -73,38 +85,120 @@ export class LocalRemoval {
     if (!isFirst) {
       log.remove(sequence, this.#unindex(head));
       log.list.reader.heads.onRemoved(sequence);
-    } else if (below === sequence + 1) {
+    } else if (
+      below === sequence + 1 ||
+      !this.takesBatches ||
+      !this.#removeRange(sequence, below)
+    ) {
       log.uncount(sequence, this.#unindex(head));
-    } else {
-      this.#removeRange(head, below);
     }
     return true;
   }
 
-  /** Stops at the end of the segment, and at a message that cannot be read. */
-  #removeRange(first: RecordHead, below: number): void {
-    const { index, log } = this.#deps;
-    const { state } = index;
-    const { sequence } = first;
-    const last = log.list.segmentOf(sequence)?.lastSequence ?? sequence;
-    const end = Math.min(below, last + 1, sequence + maxHeadsAhead);
-    let bytes = 0;
-    let count = 0;
-    for (let head: RecordHead | null = first; head !== null; count++) {
-      bytes += this.#unindex(head);
-      head =
-        state.firstSequence < end && state.messages > 0 ? this.#next(state.firstSequence) : null;
-    }
-    log.uncount(sequence, bytes, count);
+  /** Whether the messages can be removed in batches, which skip the checks for lost ones. */
+  get takesBatches(): boolean {
+    return this.#deps.index.takesBatches && this.#deps.lost.kept.size === 0;
   }
 
-  #next(sequence: number): RecordHead | null {
-    try {
-      return this.#deps.log.list.reader.heads.find(sequence) ?? this.#read(sequence, true);
-    } catch (failure) {
-      unavailableOrRethrow(failure);
-      return null;
+  /**
+   * Removes the matches among some or all messages from `from`, which must be present, to before
+   * `below`. `beforeRemoval` is called for each. Returns the sequence at which to continue, which
+   * is `from` if that message cannot be read.
+   */
+  removeMatching(
+    filter: SubjectFilter,
+    from: number,
+    below: number,
+    beforeRemoval: (sequence: number) => void,
+  ): number {
+    const { index, log } = this.#deps;
+    const batch = RemovalBatch.begin(from, filter);
+    const next = this.#collect(batch, from, below);
+    for (let position = 0; position < batch.size; position++) {
+      beforeRemoval(batch.sequenceAt(position));
     }
+    if (batch.size > 0) {
+      index.removedBatch(batch);
+    }
+    for (let position = 0; position < batch.size; position++) {
+      const sequence = batch.sequenceAt(position);
+      log.remove(sequence, batch.lengthAt(position));
+      log.list.reader.heads.onRemoved(sequence);
+    }
+    return next;
+  }
+
+  /**
+   * Stops at the end of the segment, and at a message that cannot be read. Returns false if that is
+   * the first one.
+   */
+  #removeRange(first: number, below: number): boolean {
+    const { index, log } = this.#deps;
+    const last = log.list.segmentOf(first)?.lastSequence ?? first;
+    const batch = RemovalBatch.begin(first, null);
+    this.#collect(batch, first, Math.min(below, last + 1));
+    if (batch.size > 0) {
+      index.removedBatch(batch);
+      log.uncount(first, batch.totalLength, batch.size);
+    }
+    return batch.size > 0;
+  }
+
+  /**
+   * Adds messages to the batch until it is full or one cannot be read. Returns the sequence at
+   * which it has stopped.
+   */
+  #collect(batch: RemovalBatch, from: number, below: number): number {
+    const { index, cost } = this.#deps;
+    const end = Math.min(below, from + maxBatchSpan, index.state.lastSequence + 1);
+    const { reportsRemovals } = index;
+    let sequence = from;
+    for (; sequence < end && !batch.isFull; sequence = index.nextPresent(sequence + 1)) {
+      const head = this.#nextInBlock(sequence) ?? this.#find(sequence);
+      if (head === null) {
+        break;
+      }
+      const { length, subjectLength, headerLength } = head;
+      const bodyLength = (length - recordOverhead - subjectLength - headerLength) | 0;
+      const bytes = messageCost(cost, subjectLength, headerLength, bodyLength) | 0;
+      if (batch.add(head, bytes, length) && reportsRemovals) {
+        fillViewFromHead(view, head);
+        index.willRemove(view);
+      }
+    }
+    this.#block = null;
+    return sequence;
+  }
+
+  /** Returns null unless the message is in the rest of the block that `#find` has read. */
+  #nextInBlock(sequence: number): RecordHead | null {
+    const block = this.#block;
+    while (block !== null && this.#at < block.used) {
+      const at = this.#at;
+      this.#at = at + block.view.getInt32(at + fieldOffset.length, true);
+      const isMessage = block.bytes[at + fieldOffset.kind] === recordKind.message;
+      if (isMessage && readUint64(block.view, at + fieldOffset.sequence) === sequence) {
+        return readHead.read(block, at);
+      }
+    }
+    this.#block = null;
+    return null;
+  }
+
+  /** Returns null if the record is missing or cannot be read. */
+  #find(sequence: number): RecordHead | null {
+    const { log, readErrors } = this.#deps;
+    const kept = log.list.reader.heads.find(sequence);
+    if (kept !== null) {
+      return kept;
+    }
+    try {
+      this.#block = log.list.blockOf(sequence);
+    } catch (failure) {
+      readErrors.report(failure);
+    }
+    this.#at = 0;
+    return this.#nextInBlock(sequence);
   }
 
   /** Returns the length of the record. */

@@ -24,6 +24,7 @@ import type { SubjectFilter } from "../subject-filter.ts";
 import { TimeSpans } from "../time-spans.ts";
 import { type IndexParts, IndexState, loadIndex, snapshotIndex } from "./index-dump.ts";
 import { RangeTotals } from "./range-totals.ts";
+import type { RemovalBatch } from "./removal-batch.ts";
 
 /** The queries that the index makes to its store. */
 export interface IndexedStore {
@@ -223,9 +224,8 @@ export class MessageIndex implements StoreIndex {
   ): boolean {
     const { state } = this;
     const { sequence } = view;
-    this.observer?.changed(view.subject, sequence, sequence, -1);
-    this.onRemoved?.(view);
-    this.#uncount(view, previous, next);
+    this.willRemove(view);
+    this.#uncount(view.bytes, view, 1, sequence, sequence, previous, next);
     if (this.recount?.isPresent(sequence)) {
       this.recount.removed(view, cost, previous, next);
     }
@@ -236,6 +236,53 @@ export class MessageIndex implements StoreIndex {
     state.messages--;
     state.bytes -= cost;
     return this.#leaveGap(sequence);
+  }
+
+  /** Whether `willRemove` has anything to report. */
+  get reportsRemovals(): boolean {
+    return this.observer !== null || this.onRemoved !== null;
+  }
+
+  /** Reports a message that is about to be removed. `removed` does that itself. */
+  willRemove(view: MessageView): void {
+    this.observer?.changed(view.subject, view.sequence, view.sequence, -1);
+    this.onRemoved?.(view);
+  }
+
+  /** False while the subject totals include lost messages, or are being counted again. */
+  get takesBatches(): boolean {
+    return this.recount === null && this.miscounted.size === 0;
+  }
+
+  /**
+   * Removes the messages of a batch, each of which `willRemove` has reported. `nextAfter` returns
+   * the next message on the subject of a removed one. If the first message has changed,
+   * `setFirstTime` must be called before the state is read.
+   */
+  removedBatch(batch: RemovalBatch, nextAfter?: (sequence: number) => number): void {
+    const { state } = this;
+    const { size, bytes } = batch;
+    assert(size > 0 && this.takesBatches, "the index cannot remove this batch");
+    batch.eachRun((run) => {
+      const next = nextAfter?.(run.last) ?? unknownNeighbour;
+      this.#uncount(bytes, run, run.count, run.first, run.last, unknownNeighbour, next);
+    });
+    state.bytes -= batch.totalCost;
+    const last = batch.sequenceAt(size - 1);
+    if (batch.sequenceAt(0) === state.firstSequence && this.countBetween(0, last) === size) {
+      state.messages -= size;
+      this.removedBelow(last + 1);
+    } else {
+      for (let position = 0; position < size; position++) {
+        const sequence = batch.sequenceAt(position);
+        this.#untag(sequence);
+        state.messages--;
+        this.#leaveGap(sequence);
+      }
+    }
+    for (let left = state.messages > 0 ? batch.expiring : 0; left > 0; left--) {
+      this.#expiry.noteDead();
+    }
   }
 
   /**
@@ -275,7 +322,9 @@ export class MessageIndex implements StoreIndex {
     }
     state.firstSequence = this.nextPresent(below);
     for (const set of [this.#deletes, ...this.#tagged]) {
-      set.removeBelow(state.firstSequence);
+      if (set.size > 0) {
+        set.removeBelow(state.firstSequence);
+      }
     }
     state.deleted = this.#deletes.size;
     state.subjects = this.#subjects.size;
@@ -669,29 +718,40 @@ export class MessageIndex implements StoreIndex {
     this.state.subjects = subjects.size;
   }
 
-  #uncount(view: MessageView, previous: number, next: number): void {
+  /**
+   * Subtracts a subject's `count` messages from `from` to `to`. `previous` and `next` are its
+   * messages before and after those.
+   */
+  #uncount(
+    bytes: Uint8Array,
+    { subjectStart, subjectLength }: Pick<MessageView, "subjectStart" | "subjectLength">,
+    count: number,
+    from: number,
+    to: number,
+    previous: number,
+    next: number,
+  ): void {
     const subjects = this.#subjects;
-    const { bytes, subjectStart, subjectLength, sequence } = view;
     // A limit on a subject removes the first message of the subject that was just looked up.
     const found = subjects.lastFound;
     const known = found === 0 ? null : subjects.entry(found);
-    const isFound = known !== null && known.first === sequence && !known.isFirstStale;
+    const isFound = known !== null && known.first === from && !known.isFirstStale;
     const entry = isFound ? found : subjects.findAt(bytes, subjectStart, subjectLength);
     assert(entry !== 0, "the subject of a message is not in the index");
     let { messages, first, last, isFirstStale, isLastStale } = subjects.entry(entry);
-    messages--;
+    messages -= count;
     if (messages === 0) {
       subjects.removeAt(bytes, subjectStart, subjectLength);
       this.state.subjects = subjects.size;
       return;
     }
-    if (sequence === first) {
+    if (first >= from && first <= to) {
       isFirstStale = next <= 0;
-      first = isFirstStale ? sequence + 1 : next;
+      first = isFirstStale ? to + 1 : next;
     }
-    if (sequence === last) {
+    if (last >= from && last <= to) {
       isLastStale = previous <= 0 || !this.isPresent(previous);
-      last = isLastStale ? sequence - 1 : previous;
+      last = isLastStale ? from - 1 : previous;
     }
     if (messages === 1 && isFirstStale !== isLastStale) {
       first = isFirstStale ? last : first;

@@ -9,6 +9,7 @@ import { TextBytes } from "../../../base/text-bytes.ts";
 import type { WalkPosition } from "../../../subjects/subject-walk.ts";
 import { MessageIndex, unknownNeighbour } from "../index/message-index.ts";
 import { MessageSearch } from "../index/message-search.ts";
+import { maxBatchSpan, RemovalBatch } from "../index/removal-batch.ts";
 import { sequenceAtTime } from "../index/time-search.ts";
 import { messageCost, runCost } from "../message-cost.ts";
 import type {
@@ -150,7 +151,7 @@ export class MemoryStore implements MessageStore {
       this.wasPurged = true;
     } else {
       while (state.firstSequence < first) {
-        this.#removePresent(state.firstSequence, false);
+        this.#removeOldest(first);
       }
     }
     this.#note();
@@ -288,6 +289,37 @@ export class MemoryStore implements MessageStore {
     if (isHeadMoved) {
       this.describePresent(firstSequence, view);
       this.index.setFirstTime(view.timeMicros, view.restNanos);
+    }
+  }
+
+  /** Removes some or all messages below `below`. */
+  #removeOldest(below: number): void {
+    const { index } = this;
+    const [view, blocks] = [this.#own, this.#blocks];
+    const from = index.state.firstSequence;
+    const end = Math.min(below, from + maxBatchSpan);
+    const batch = RemovalBatch.begin(from, null);
+    const { cost: kind } = this.#options;
+    for (let at = from; at < end && !batch.isFull; at = index.nextPresent(at + 1)) {
+      this.describePresent(at, view);
+      batch.add(view, messageCost(kind, view.subjectLength, view.headerLength, view.bodyLength));
+      index.willRemove(view);
+    }
+    index.removedBatch(batch, (sequence) => {
+      const block = blocks.blockOf(sequence);
+      const after = block?.nextAt(block.find(sequence)) ?? farAway;
+      const next = after === farAway ? unknownNeighbour : after && sequence + after;
+      this.#joinNeighbours(0, next);
+      return next;
+    });
+    const { firstSequence, messages } = index.state;
+    for (let position = 0; position < batch.size; position++) {
+      const next = position + 1 < batch.size ? batch.sequenceAt(position + 1) : firstSequence;
+      blocks.drop(batch.sequenceAt(position), false, next);
+    }
+    if (messages > 0) {
+      this.describePresent(firstSequence, view);
+      index.setFirstTime(view.timeMicros, view.restNanos);
     }
   }
 

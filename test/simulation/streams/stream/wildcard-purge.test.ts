@@ -6,10 +6,13 @@ import type { MessageStore } from "../../../../src/jetstream/store/message-store
 import { SimulatedRandom } from "../../host/simulated-random.ts";
 import { LargeStream } from "../support/large-stream.ts";
 import { localReplicas } from "../support/replica-comparison.ts";
+import { untilHealthy } from "../support/server-health.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 const size = 40_000;
 const batchSize = 2000;
+/** The bytes of "é", because the simulated client sends one byte for each character. */
+const e = "\xc3\xa9";
 
 interface Purge {
   readonly filter: string;
@@ -116,6 +119,42 @@ describe.each([
         });
         await model.publish(random.isOne(3) ? batchSize : 0, subjectOf);
       }
+    });
+  }, 120_000);
+
+  test("removes dense matches without searching for each, and recovers the same state", async () => {
+    const model = new ModelledStream(seed, storage, replicas);
+    const { stream } = model;
+    const { cluster } = stream;
+    const random = new SimulatedRandom(seed);
+    const states = (): unknown[] => model.stores.map(({ state }) => ({ ...state }));
+    await cluster.play(async () => {
+      await stream.fill();
+      await model.publish(size, () => `s.${e}${random.below(5)}.${e}${random.below(3)}`);
+      await stream.consumer("C", { filter_subject: `s.*.${e}1` });
+      const before = model.stores.map(({ search }) => ({ search, cost: search.cost }));
+      for (const request of [
+        { filter: `s.${e}0.*`, seq: size / 2 },
+        { filter: ">", seq: 9000 },
+        { filter: `s.${e}1.*` },
+      ]) {
+        await model.purge(request);
+      }
+      for (const { search, cost } of storage === "file" ? before : []) {
+        expect(search.cost - cost).toBeLessThan(size / 10);
+      }
+      await model.purge({ filter: `s.${e}2.${e}1`, keep: 5 });
+      await model.purge({ filter: ">", keep: 9000 });
+      expect(await stream.api("CONSUMER.INFO.S.C")).toMatchObject({
+        num_pending: model.matches(`s.*.${e}1`).length,
+      });
+      const expected = states();
+      for (const server of storage === "file" ? [0, 1, 2] : []) {
+        cluster.kill(server);
+        cluster.start(server);
+        await untilHealthy(cluster);
+      }
+      expect(states()).toEqual(expected.map(() => expected[0]));
     });
   }, 120_000);
 

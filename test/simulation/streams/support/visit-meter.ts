@@ -7,6 +7,7 @@ import { ConsumerCapture } from "../../../../src/jetstream/replica/consumer-capt
 import { FileStore } from "../../../../src/jetstream/store/file/file-store.ts";
 import { MessageIndex } from "../../../../src/jetstream/store/index/message-index.ts";
 import { RecordPass } from "../../../../src/jetstream/store/index/record-pass.ts";
+import { RemovalBatch } from "../../../../src/jetstream/store/index/removal-batch.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
 import { FilterGroups } from "../../../../src/jetstream/stream/filter-groups.ts";
 import { ObjectIndex } from "../../../../src/jetstream/tier/format/object-index.ts";
@@ -23,6 +24,7 @@ export const visits: readonly (readonly [object, readonly string[], number?])[] 
   [FilterGroups.prototype, ["add"], 40],
   [FileStore.prototype, ["describePresent", "read", "readRemoved", "backLink"]],
   [RecordPass.prototype, ["describe"]],
+  [RemovalBatch.prototype, ["add"]],
   [MemoryStore.prototype, ["describePresent", "backLink"]],
   [MessageIndex.prototype, ["added", "removed"]],
   [ObjectIndex.prototype, ["subjectAt"]],

@@ -1,4 +1,5 @@
 import { describe, expect, spyOn, test } from "bun:test";
+import { maxBatchMessages } from "../../../../src/jetstream/store/index/removal-batch.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import type { PurgeRequest } from "../../../../src/jetstream/stream/stream-access.ts";
@@ -11,16 +12,21 @@ function subjectOf(sequence: number): string {
   return subjects[sequence % subjects.length] ?? "";
 }
 
-function filledRig(): StreamRig {
+/** More than one batch of the store. */
+const many = 2 * stored;
+
+function filledRig(count = stored): StreamRig {
   const rig = new StreamRig();
-  rig.askTogether(
-    Array.from({ length: stored }, (_, index) => ({
-      subject: subjectOf(index + 1),
-      body: "",
-      reply: "",
-    })),
-  );
-  rig.time.turn();
+  for (let first = 1; first <= count; first += stored) {
+    rig.askTogether(
+      Array.from({ length: stored }, (_, index) => ({
+        subject: subjectOf(first + index),
+        body: "",
+        reply: "",
+      })),
+    );
+    rig.time.turn();
+  }
   return rig;
 }
 
@@ -44,12 +50,12 @@ function turnsUntil(rig: StreamRig, isDone: () => boolean): number[] {
 }
 
 const purges: readonly (readonly [PurgeRequest, (sequence: number) => boolean])[] = [
-  [{ filter: "", sequence: 4000, keep: 0 }, (sequence) => sequence >= 4000],
-  [{ filter: "", sequence: 0, keep: 700 }, (sequence) => sequence > stored - 700],
+  [{ filter: "", sequence: 9000, keep: 0 }, (sequence) => sequence >= 9000],
+  [{ filter: "", sequence: 0, keep: 700 }, (sequence) => sequence > many - 700],
   [{ filter: "s.a", sequence: 0, keep: 0 }, (sequence) => subjectOf(sequence) !== "s.a"],
   [
     { filter: "s.b.*", sequence: 0, keep: 10 },
-    (sequence) => !subjectOf(sequence).startsWith("s.b.") || sequence > stored - 20,
+    (sequence) => !subjectOf(sequence).startsWith("s.b.") || sequence > many - 20,
   ],
   [
     { filter: "s.b.*", sequence: 4001, keep: 0 },
@@ -61,7 +67,7 @@ describe("a purge of very many messages", () => {
   test.each(purges)(
     "%j yields to other work, and keeps messages published meanwhile",
     (request, stays) => {
-      const rig = filledRig();
+      const rig = filledRig(many);
       const listener = new TestListener("s.>");
       rig.stream.listen(listener);
       const answers: (number | null)[] = [];
@@ -69,12 +75,13 @@ describe("a purge of very many messages", () => {
         answers.push(failure === null ? removed : null);
       });
       const steps = turnsUntil(rig, () => answers.length > 0);
-      expect(Math.max(...steps)).toBeLessThanOrEqual(maxRemovalsPerStep);
+      // A message that is not among the oldest costs four times as much.
+      expect(Math.max(...steps)).toBeLessThanOrEqual(maxBatchMessages / (request.filter ? 4 : 1));
       expect(steps.length).toBeGreaterThan(1);
-      const kept = Array.from({ length: stored }, (_, index) => index + 1).filter(stays);
-      expect(answers).toEqual([stored - kept.length]);
-      expect(rig.sequences.filter((sequence) => sequence <= stored)).toEqual(kept);
-      expect(rig.store.state.lastSequence).toBe(stored + steps.length);
+      const kept = Array.from({ length: many }, (_, index) => index + 1).filter(stays);
+      expect(answers).toEqual([many - kept.length]);
+      expect(rig.sequences.filter((sequence) => sequence <= many)).toEqual(kept);
+      expect(rig.store.state.lastSequence).toBe(many + steps.length);
       expect(rig.store.state.messages).toBe(kept.length + steps.length);
       expect(listener.heard.filter((word) => word === "purged")).toHaveLength(1);
     },

@@ -1,0 +1,203 @@
+// Collects the messages of a range that are removed together, and groups them by subject. The index
+// then updates each subject once, and a filter is compared with each subject once.
+
+import type { SubjectMatcher } from "./message-source.ts";
+
+/** The most messages that one batch examines. */
+export const maxBatchMessages = 8192;
+/** The most sequences that a batch spans, so that their offsets are small integers. */
+export const maxBatchSpan: number = 1 << 30;
+/** A batch is full once its subjects take this much. One more of any length still fits. */
+const maxSubjectBytes = 192 * 1024;
+const longestSubjectBytes = 0xffff;
+const tableMask = 2 * maxBatchMessages - 1;
+/** A batch also ends after this many collisions, which subjects can be chosen to cause. */
+const maxCollisions = 4 * maxBatchMessages;
+
+/** The 32-bit words that describe a subject. Sequences are offsets from the start of the batch. */
+const word = { start: 0, length: 1, position: 2, count: 3, first: 4, last: 5 } as const;
+const subjectWords = 6;
+/** The count of a subject that does not match. */
+const unwanted = -1;
+
+export interface BatchedMessage {
+  readonly sequence: number;
+  readonly expiresMicros: number;
+  readonly bytes: Uint8Array;
+  readonly subjectStart: number;
+  readonly subjectLength: number;
+}
+
+/** A subject's messages in the batch. It has no others from `first` to `last`. */
+export class SubjectRun {
+  subjectStart = 0;
+  subjectLength = 0;
+  count = 0;
+  first = 0;
+  last = 0;
+}
+
+let shared: RemovalBatch | null = null;
+
+export class RemovalBatch {
+  /** The number of messages to remove. */
+  size = 0;
+  /** The number of those that have a TTL. */
+  expiring = 0;
+  /** The subjects, one after the other. */
+  readonly bytes: Uint8Array = new Uint8Array(maxSubjectBytes + longestSubjectBytes);
+  /** An open hash table with the offsets in `#subjects` plus one. */
+  readonly #table: Int32Array = new Int32Array(tableMask + 1);
+  readonly #subjects: Int32Array = new Int32Array(maxBatchMessages * subjectWords);
+  readonly #offsets: Int32Array = new Int32Array(maxBatchMessages);
+  readonly #costs: Int32Array = new Int32Array(maxBatchMessages);
+  readonly #lengths: Int32Array = new Int32Array(maxBatchMessages);
+  readonly #run: SubjectRun = new SubjectRun();
+  #matcher: SubjectMatcher | null = null;
+  #from = 0;
+  #examined = 0;
+  #collisions = 0;
+  #subjectsEnd = 0;
+  #bytesEnd = 0;
+
+  /** All stores share one batch, which is valid until the next call. Null matches all subjects. */
+  static begin(from: number, matcher: SubjectMatcher | null): RemovalBatch {
+    shared ??= new RemovalBatch();
+    shared.#reset(from, matcher);
+    return shared;
+  }
+
+  get isFull(): boolean {
+    return (
+      this.#examined === maxBatchMessages ||
+      this.#bytesEnd > maxSubjectBytes ||
+      this.#collisions > maxCollisions
+    );
+  }
+
+  /**
+   * Must be called for every message of the range, in order. Returns whether the message is to be
+   * removed.
+   */
+  add(message: BatchedMessage, cost: number, recordLength = 0): boolean {
+    const { sequence, expiresMicros, bytes, subjectStart, subjectLength } = message;
+    const subjects = this.#subjects;
+    const at = this.#subjectAt(bytes, subjectStart | 0, subjectLength | 0);
+    const count = (subjects[at + word.count] ?? 0) | 0;
+    this.#examined++;
+    if (count === unwanted) {
+      return false;
+    }
+    const offset = (sequence - this.#from) | 0;
+    if (count === 0) {
+      subjects[at + word.first] = offset;
+    }
+    subjects[at + word.last] = offset;
+    subjects[at + word.count] = count + 1;
+    this.#costs[this.size] = cost;
+    this.#lengths[this.size] = recordLength;
+    this.#offsets[this.size++] = offset;
+    if (expiresMicros > 0) {
+      this.expiring++;
+    }
+    return true;
+  }
+
+  /** Returns the sequence of a message to remove. They are in ascending order. */
+  sequenceAt(position: number): number {
+    return this.#from + (this.#offsets[position] ?? 0);
+  }
+
+  lengthAt(position: number): number {
+    return this.#lengths[position] ?? 0;
+  }
+
+  get totalCost(): number {
+    return sumOf(this.#costs, this.size);
+  }
+
+  get totalLength(): number {
+    return sumOf(this.#lengths, this.size);
+  }
+
+  /** Visits the subjects that have messages to remove. The run is valid during the call. */
+  eachRun(visit: (run: SubjectRun) => void): void {
+    const [subjects, run] = [this.#subjects, this.#run];
+    for (let at = 0; at < this.#subjectsEnd; at += subjectWords) {
+      run.count = subjects[at + word.count] ?? 0;
+      if (run.count > 0) {
+        run.subjectStart = subjects[at + word.start] ?? 0;
+        run.subjectLength = subjects[at + word.length] ?? 0;
+        run.first = this.#from + (subjects[at + word.first] ?? 0);
+        run.last = this.#from + (subjects[at + word.last] ?? 0);
+        visit(run);
+      }
+    }
+  }
+
+  #reset(from: number, matcher: SubjectMatcher | null): void {
+    for (let at = 0; at < this.#subjectsEnd; at += subjectWords) {
+      this.#table[this.#subjects[at + word.position] ?? 0] = 0;
+    }
+    this.#matcher = matcher;
+    this.#from = from;
+    this.#examined = 0;
+    this.#collisions = 0;
+    this.#subjectsEnd = 0;
+    this.#bytesEnd = 0;
+    this.size = 0;
+    this.expiring = 0;
+  }
+
+  /** Returns the offset of the subject's words, and adds the subject if it is new. */
+  #subjectAt(bytes: Uint8Array, start: number, length: number): number {
+    const table = this.#table;
+    const subjects = this.#subjects;
+    const own = this.bytes;
+    let hash = length;
+    for (let index = 0; index < length; index++) {
+      hash = Math.imul(hash ^ (bytes[(start + index) | 0] ?? 0), 0x0100_0193);
+    }
+    let position = (hash ^ (hash >> 15)) & tableMask;
+    for (let found = (table[position] ?? 0) | 0; found !== 0; found = (table[position] ?? 0) | 0) {
+      const at = (found - 1) | 0;
+      const known = (subjects[at + word.start] ?? 0) | 0;
+      let left = subjects[at + word.length] === length ? length : -1;
+      while (left > 0 && own[(known + left - 1) | 0] === bytes[(start + left - 1) | 0]) {
+        left--;
+      }
+      if (left === 0) {
+        return at;
+      }
+      position = (position + 1) & tableMask;
+      this.#collisions++;
+    }
+    return this.#addSubject(bytes, start, length, position);
+  }
+
+  #addSubject(bytes: Uint8Array, start: number, length: number, position: number): number {
+    const [subjects, own] = [this.#subjects, this.bytes];
+    const at = this.#subjectsEnd;
+    const copyStart = this.#bytesEnd;
+    for (let index = 0; index < length; index++) {
+      own[(copyStart + index) | 0] = bytes[(start + index) | 0] ?? 0;
+    }
+    subjects[at + word.start] = copyStart;
+    subjects[at + word.length] = length;
+    subjects[at + word.position] = position;
+    subjects[at + word.count] =
+      this.#matcher?.matchesAt(bytes, start, length) === false ? unwanted : 0;
+    this.#table[position] = at + 1;
+    this.#subjectsEnd += subjectWords;
+    this.#bytesEnd += length;
+    return at;
+  }
+}
+
+function sumOf(numbers: Int32Array, count: number): number {
+  let sum = 0;
+  for (let at = 0; at < count; at++) {
+    sum += numbers[at] ?? 0;
+  }
+  return sum;
+}
