@@ -177,7 +177,7 @@ func connectLeaf(subscriptions, leaves int) func(*rig) step {
 func linkRows() {
 	bothSizes(func(suffix string, times int) {
 		for _, kind := range []string{"leaf", "route", "gateway"} {
-			add("reconnect-groups-"+kind+suffix, 1, 1, 1, reconnect(kind, 1, func(l *link) { subscribeMany(l.service, 3000*times, "news", "q%d") }))
+			add("reconnect-groups-"+kind+suffix, 1, 1, 1, reconnect(kind, 1, func(l *link) { subscribeMany(l.service, 1000*times, "news", "q%d") }))
 			add("subscribe-groups-"+kind+suffix, 3, 100, 1, changeInterest(kind, 3000*times, "q%d"))
 			add("mass-disconnect-"+kind+suffix, 1, 600*times, 1, massDisconnect(kind, 30*times))
 			if kind != "leaf" {
