@@ -261,6 +261,8 @@ export interface ServerView extends SystemView {
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;
+  /** The subjects of `subscriptionsOf`. */
+  subjectsOf(connection: ConnectionRecord | ClosedConnectionRecord): Iterable<string>;
   interest(): InterestStatistics;
 }
 

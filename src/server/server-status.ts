@@ -5,7 +5,7 @@ import type { Account } from "../accounts/account.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import type { AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
-import { forEachInBatches, type Gradual } from "../base/gradual.ts";
+import type { Gradual } from "../base/gradual.ts";
 import type { LoadWindow } from "../base/load-history.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
@@ -58,7 +58,7 @@ import type {
   TrafficStats,
 } from "../system/server-stats.ts";
 import type { GatewayStatus } from "../system/system-view.ts";
-import type { InterestStatistics } from "../wasm/fabric.ts";
+import type { InterestStatistics, SubscriptionPage } from "../wasm/fabric.ts";
 import type { AccountIndex, SlotIndex, SubscriptionDetail } from "../wasm/fabric-handles.ts";
 import { type LinkKind, linkKind } from "../wasm/fabric-links.ts";
 import type { AccountSource } from "./account-source.ts";
@@ -71,8 +71,15 @@ import type { ServerParts } from "./service.ts";
 
 /** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 256;
+const firstPage: SubscriptionPage = { after: null, listed: 0, max: listBatchSize };
 /** Number of clients of other accounts that a scan skips at a time. */
 const skipBatchSize = 100;
+
+/** `last` is null if no page follows. */
+type ReadPage<Item> = (
+  slot: SlotIndex,
+  page: SubscriptionPage,
+) => { readonly items: readonly Item[]; readonly last: SubscriptionDetail | null };
 
 /** Server state that changes at run time, and so is read again on every use. */
 export interface RunningState extends ServerParts {
@@ -279,11 +286,14 @@ export class ServerStatus implements ServerView {
       name: broker.nameOf(account) ?? "",
       subscriptions: [],
     });
-    yield* forEachInBatches(this.#subscriptionsOf(gateway.connection.cid), listBatchSize, (one) => {
-      if (wanted === "" || one.account === only) {
-        byAccount.getOrInsertComputed(one.account, add).subscriptions.push(one);
+    for (const page of this.#pagesOf(gateway.connection.cid, this.#readSubscriptions)) {
+      for (const one of page) {
+        if (wanted === "" || one.account === only) {
+          byAccount.getOrInsertComputed(one.account, add).subscriptions.push(one);
+        }
       }
-    });
+      yield;
+    }
     return [...byAccount.values()];
   }
 
@@ -560,37 +570,59 @@ export class ServerStatus implements ServerView {
     if ("subscriptionList" in connection) {
       return connection.subscriptionList;
     }
-    const { connections, fabric } = this.#from.broker;
-    const client = connections.findClient(connection.id);
-    // Most clients have a few subscriptions, for which a generator would cost more than the list.
-    if (client !== undefined && connection.subscriptions < listBatchSize) {
-      const page = fabric.subscriptionsOf(client.connection.slot, {
-        after: null,
-        listed: 0,
-        max: listBatchSize,
-      });
-      if (page.length < listBatchSize) {
-        return page;
-      }
-    }
-    return { [Symbol.iterator]: () => this.#subscriptionsOf(connection.id) };
+    const { connections } = this.#from.broker;
+    return this.#listOf(connection, (slot, page) => {
+      const { items, last } = this.#readSubscriptions(slot, page);
+      const isClient = connections.clientAt(slot) !== undefined;
+      return { items: isClient ? items : items.map((one) => this.#remoteInterest(one)), last };
+    });
   }
 
-  *#subscriptionsOf(id: number): Generator<SubscriptionDetail> {
-    const { connections, fabric } = this.#from.broker;
-    let after: SubscriptionDetail | null = null;
-    let listed = 0;
+  subjectsOf(connection: ConnectionRecord | ClosedConnectionRecord): Iterable<string> {
+    return "subscriptionList" in connection
+      ? connection.subscriptionList.map(({ subject }) => subject)
+      : this.#listOf(connection, this.#readSubjects);
+  }
+
+  readonly #readSubscriptions: ReadPage<SubscriptionDetail> = (slot, page) => {
+    const items = this.#from.broker.fabric.subscriptionsOf(slot, page);
+    return { items, last: items[page.max - 1] ?? null };
+  };
+
+  readonly #readSubjects: ReadPage<string> = (slot, page) => {
+    const { subjects, last } = this.#from.broker.fabric.subjectsOf(slot, page);
+    return { items: subjects, last };
+  };
+
+  #listOf<Item>({ id, subscriptions }: ConnectionRecord, read: ReadPage<Item>): Iterable<Item> {
+    const client = this.#from.broker.connections.findClient(id);
+    // Most clients have a few subscriptions, for which a generator would cost more than the list.
+    if (client !== undefined && subscriptions < listBatchSize) {
+      const { items, last } = read(client.connection.slot, firstPage);
+      if (last === null) {
+        return items;
+      }
+    }
+    return { [Symbol.iterator]: () => this.#itemsOf(id, read) };
+  }
+
+  *#itemsOf<Item>(id: number, read: ReadPage<Item>): Generator<Item> {
+    for (const items of this.#pagesOf(id, read)) {
+      yield* items;
+    }
+  }
+
+  *#pagesOf<Item>(id: number, read: ReadPage<Item>): Generator<readonly Item[]> {
+    const { connections } = this.#from.broker;
+    let page = firstPage;
     // The connection may close between batches, so it is looked up again each time.
     for (let opened = connections.find(id); opened; opened = connections.find(id)) {
-      const { slot } = opened.connection;
-      const page = fabric.subscriptionsOf(slot, { after, listed, max: listBatchSize });
-      const isClient = connections.findClient(id) !== undefined;
-      yield* isClient ? page : page.map((one) => this.#remoteInterest(one));
-      after = page.at(-1) ?? null;
-      listed += page.length;
-      if (page.length < listBatchSize) {
+      const { items, last } = read(opened.connection.slot, page);
+      yield items;
+      if (last === null) {
         return;
       }
+      page = { after: last, listed: page.listed + items.length, max: listBatchSize };
     }
   }
 
@@ -598,7 +630,7 @@ export class ServerStatus implements ServerView {
    * A queue group's weight on a link is not a message limit. Route interest has no sid, so tools
    * identify it by the words of its RS+ line.
    */
-  #remoteInterest(detail: SubscriptionDetail): SubscriptionDetail {
+  #remoteInterest(detail: SubscriptionDetail): SubscriptionRecord {
     const { broker } = this.#from;
     const session = broker.connections.at(detail.slot)?.session;
     if (session?.kind !== "route") {

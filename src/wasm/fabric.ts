@@ -205,6 +205,13 @@ export interface SubscriptionPage {
   readonly max: number;
 }
 
+/** The subjects of a page of subscriptions. */
+export interface SubjectPage {
+  readonly subjects: readonly string[];
+  /** The `after` of the next page; null if this one is not full. */
+  readonly last: SubscriptionDetail | null;
+}
+
 export interface SlotCounters extends AccountCounters {
   readonly pendingBytes: number;
 }
@@ -479,6 +486,8 @@ export interface Fabric {
    * Lists a slot's subscriptions, oldest first. Shadows are included unless a page is requested.
    */
   subscriptionsOf(slot: SlotIndex, page?: SubscriptionPage): readonly SubscriptionDetail[];
+  /** Like `subscriptionsOf`, at a fraction of the cost. */
+  subjectsOf(slot: SlotIndex, page: SubscriptionPage): SubjectPage;
   /**
    * Lists up to `limit` of an account's subscriptions, internal ones included, in no particular
    * order. Entries are read lazily, possibly in later turns; if subscriptions are removed

@@ -5,6 +5,7 @@ import type {
   InterestChange,
   InterestSource,
   InterestStatistics,
+  SubjectPage,
   SubscriptionPage,
 } from "./fabric.ts";
 import type {
@@ -75,6 +76,10 @@ export class SubscriptionReader {
     return this.#exports.subscriptionField(ref | 0, which);
   }
 
+  #subjectOf(ref: SubscriptionRef): string {
+    return this.#text(this.#subjectStart, this.#exports.subscriptionSubject(ref | 0));
+  }
+
   /** Calls into the module are most of the cost of a list, so known fields are not read again. */
   #describe(
     ref: SubscriptionRef,
@@ -83,14 +88,13 @@ export class SubscriptionReader {
     isInternal: boolean,
   ): SubscriptionDetail {
     const exports = this.#exports;
-    const subject = this.#text(this.#subjectStart, exports.subscriptionSubject(ref | 0));
     const queueLength = this.#field(ref, field.queueLength);
     const sidLength = isInternal ? 0 : this.#field(ref, field.sidLength);
     return {
       ref,
       slot,
       account: this.#field(ref, field.account) as AccountIndex,
-      subject,
+      subject: this.#subjectOf(ref),
       queue:
         queueLength === 0
           ? ""
@@ -123,32 +127,52 @@ export class SubscriptionReader {
     return unsigned(handle) === last.ref;
   }
 
-  pageOf(slot: SlotIndex, { after, listed, max }: SubscriptionPage): readonly SubscriptionDetail[] {
+  pageOf(slot: SlotIndex, page: SubscriptionPage): readonly SubscriptionDetail[] {
+    const refs = this.#refsOf(slot, page);
+    return refs.map((ref, at) =>
+      at === refs.length - 1 ? this.#endOfPage(slot, ref) : this.#describe(ref, slot, false, false),
+    );
+  }
+
+  subjectsOf(slot: SlotIndex, page: SubscriptionPage): SubjectPage {
+    const refs = this.#refsOf(slot, page);
+    const last = refs[page.max - 1];
+    return {
+      subjects: refs.map((ref) => this.#subjectOf(ref)),
+      last: last === undefined ? null : this.#endOfPage(slot, last),
+    };
+  }
+
+  #endOfPage(slot: SlotIndex, ref: SubscriptionRef): SubscriptionDetail {
+    const detail = this.#describe(ref, slot, false, false);
+    if (detail.sid === "") {
+      const key = this.#field(ref, field.sidAddress);
+      this.#linkKeys.set(detail, this.#bytes.slice(key, key + linkKeyBytes));
+    }
+    return detail;
+  }
+
+  #refsOf(slot: SlotIndex, { after, listed, max }: SubscriptionPage): readonly SubscriptionRef[] {
     const exports = this.#exports;
     const isThere = after !== null && this.#exists(slot, after);
-    const details: SubscriptionDetail[] = [];
+    const refs: SubscriptionRef[] = [];
     // If the last listed subscription was removed, start from the first and skip the others that
     // were already listed.
     let left = isThere ? 0 : listed - 1;
     let ref = isThere
       ? exports.nextSubscriptionOf(after.ref | 0)
       : exports.firstSubscriptionOf(slot);
-    for (; ref !== 0 && details.length < max; ref = exports.nextSubscriptionOf(ref)) {
+    for (; ref !== 0 && refs.length < max; ref = exports.nextSubscriptionOf(ref)) {
       if (exports.subscriptionField(ref, field.isShadow) !== 0) {
         continue;
       }
       if (left > 0) {
         left--;
       } else {
-        details.push(this.#describe(unsigned(ref) as SubscriptionRef, slot, false, false));
+        refs.push(unsigned(ref) as SubscriptionRef);
       }
     }
-    const last = details.at(-1);
-    if (last?.sid === "") {
-      const key = this.#field(last.ref, field.sidAddress);
-      this.#linkKeys.set(last, this.#bytes.slice(key, key + linkKeyBytes));
-    }
-    return details;
+    return refs;
   }
 
   ofSlot(slot: SlotIndex): readonly SubscriptionDetail[] {

@@ -27,6 +27,7 @@ import {
   type PublishOptions,
   type SlotCounters,
   type SlotOptions,
+  type SubjectPage,
   type SubscribeOptions,
   type SubscriptionPage,
   type TrafficCounters,
@@ -476,6 +477,10 @@ export class WasmFabric implements Fabric {
 
   subscriptionsOf(slot: SlotIndex, page?: SubscriptionPage): readonly SubscriptionDetail[] {
     return page === undefined ? this.#reader.ofSlot(slot) : this.#reader.pageOf(slot, page);
+  }
+
+  subjectsOf(slot: SlotIndex, page: SubscriptionPage): SubjectPage {
+    return this.#reader.subjectsOf(slot, page);
   }
 
   subscriptionsIn(account: AccountIndex, limit: number): Iterable<SubscriptionDetail> {

@@ -24,6 +24,7 @@ import {
   type PublishOptions,
   type SlotCounters,
   type SlotOptions,
+  type SubjectPage,
   type SubscribeOptions,
   type SubscriptionPage,
   type TrafficCounters,
@@ -468,6 +469,11 @@ export class PlainFabric implements Fabric {
   subscriptionsOf(slot: SlotIndex, page?: SubscriptionPage): readonly SubscriptionDetail[] {
     this.#state.slot(slot);
     return pageOf(this.#state.interest.ofSlot(slot).map(detailOf), page);
+  }
+
+  subjectsOf(slot: SlotIndex, page: SubscriptionPage): SubjectPage {
+    const details = this.subscriptionsOf(slot, page);
+    return { subjects: details.map(({ subject }) => subject), last: details[page.max - 1] ?? null };
   }
 
   subscriptionsIn(account: AccountIndex, limit: number): Iterable<SubscriptionDetail> {

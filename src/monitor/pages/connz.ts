@@ -184,9 +184,7 @@ function isWanted(view: ServerView, options: ConnzOptions, connection: Listed): 
     (filterSubject === "" ||
       filterSubject === everySubject ||
       isClosed(connection) ||
-      Iterator.from(view.subscriptionsOf(connection)).some(({ subject }) =>
-        collide(filterSubject, subject),
-      ))
+      Iterator.from(view.subjectsOf(connection)).some((subject) => collide(filterSubject, subject)))
   );
 }
 
@@ -276,17 +274,18 @@ export function subscriptionLists(
   if (listed === "none") {
     return {};
   }
-  const list = view.subscriptionsOf(connection);
   const count = isClosed(connection)
     ? connection.subscriptionList.length
     : connection.subscriptions;
   if (listed === "names") {
-    return { subscriptions_list: formatList(list, count, ({ subject }) => subject) };
+    return {
+      subscriptions_list: formatList(view.subjectsOf(connection), count, (subject) => subject),
+    };
   }
   const account = isClosed(connection) ? connection.account : "";
   const accountTag = account && (connection.token?.accountName || account);
   return {
-    subscriptions_list_detail: formatList(list, count, (subscription) =>
+    subscriptions_list_detail: formatList(view.subscriptionsOf(connection), count, (subscription) =>
       subscriptionBody(subscription, account, connection.id, accountTag),
     ),
   };

@@ -119,7 +119,9 @@ function accountBody(
       listed === "names" ? formatList(subscriptions, count, ({ subject }) => subject) : undefined,
     subscriptions_list_detail:
       listed === "detail"
-        ? formatList(subscriptions, count, (one) => subscriptionBody(one, "", connectionId))
+        ? formatList(subscriptions, count, (one) =>
+            subscriptionBody({ ...one, max: 0 }, "", connectionId),
+          )
         : undefined,
   };
 }

@@ -86,6 +86,19 @@ describeFabrics("links", ({ create }) => {
     expect([listed.map(({ subject }) => subject), next()]).toEqual([subjects, []]);
   });
 
+  test("the subjects of a link's interest are listed in full pages and a shorter last one", () => {
+    const other = link(route);
+    for (const subject of ["é", "a.*", "b.>", "c", "d"]) {
+      want(other, subject);
+    }
+    const first = here.fabric.subjectsOf(other.slot, { after: null, listed: 0, max: 3 });
+    expect(first.subjects).toEqual(["é", "a.*", "b.>"]);
+    expect(here.fabric.subjectsOf(other.slot, { after: first.last, listed: 3, max: 3 })).toEqual({
+      subjects: ["c", "d"],
+      last: null,
+    });
+  });
+
   test("an account's traffic is also counted by the kind of link", () => {
     const [other, edge] = [link(route), link(leaf)];
     want(edge, "a");

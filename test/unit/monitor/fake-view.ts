@@ -355,6 +355,10 @@ export class FakeView implements ServerView {
       : (this.subscriptions.get(connection.id) ?? []);
   }
 
+  subjectsOf(connection: ConnectionRecord | ClosedConnectionRecord): readonly string[] {
+    return this.subscriptionsOf(connection).map(({ subject }) => subject);
+  }
+
   interest(): InterestStatistics {
     return this.figures;
   }
