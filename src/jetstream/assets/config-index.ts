@@ -33,7 +33,7 @@ export class ConfigIndex {
     this.#lastSubject = "";
     this.#lastOwner = "";
     if (former !== undefined) {
-      this.#count(former, -1);
+      count(this.totals, former, -1);
       this.#release(former);
       this.#removeMirror(former);
     }
@@ -42,7 +42,7 @@ export class ConfigIndex {
       return;
     }
     this.configs.set(name, config);
-    this.#count(config, 1);
+    count(this.totals, config, 1);
     this.#claim(config);
     if (config.mirror !== null) {
       this.#mirrors.getOrInsertComputed(config.mirror.name, () => new Set()).add(name);
@@ -99,12 +99,19 @@ export class ConfigIndex {
       this.#subjects.remove(subject, name);
     }
   }
+}
 
-  #count(config: StreamConfig, change: 1 | -1): void {
-    const { replicas, storage } = config;
-    const totals = this.totals.get(replicas) ?? { streams: 0, memory: 0, file: 0 };
-    totals.streams += change;
-    totals[storage] += change * reservedBytesOf(config);
-    this.totals.set(replicas, totals);
+/** The `totals` that an index of these configurations would have. */
+export function totalsOf(configs: readonly StreamConfig[]): ReadonlyMap<number, StreamTotals> {
+  const byReplicas = new Map<number, StreamTotals>();
+  for (const config of configs) {
+    count(byReplicas, config, 1);
   }
+  return byReplicas;
+}
+
+function count(byReplicas: Map<number, StreamTotals>, config: StreamConfig, change: 1 | -1): void {
+  const totals = byReplicas.getOrInsert(config.replicas, { streams: 0, memory: 0, file: 0 });
+  totals.streams += change;
+  totals[config.storage] += change * reservedBytesOf(config);
 }

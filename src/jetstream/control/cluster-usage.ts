@@ -11,9 +11,9 @@ import type { AccountUsage } from "../api/api-context.ts";
 import { replicasOf } from "../api/consumer-info.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
+import type { StreamTotals } from "../assets/config-index.ts";
 import { localBytesOf } from "../store/store-tier.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
-import { reservedBytesOf } from "../stream/config/tier-config.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import { RemoteReports } from "./remote-reports.ts";
 
@@ -36,6 +36,7 @@ export interface TierUsage {
 }
 
 const noUsage: TierUsage = { memory: 0, storage: 0, consumers: 0, ofOtherTiers: 0 };
+const noStreams: Readonly<StreamTotals> = { streams: 0, memory: 0, file: 0 };
 const noOtherTiers: readonly number[] = [];
 
 /** Usage keyed by replica count. */
@@ -85,12 +86,13 @@ export class ClusterUsage implements Disposable {
   }
 
   /**
-   * The usage that the account information API reports. `streams` are all of the account's streams.
+   * The usage that the account information API reports. `totals` cover all of the account's
+   * streams, by replica count.
    */
-  of(account: AccountAssets, streams: readonly StreamConfig[]): AccountUsage {
+  of(account: AccountAssets, totals: ReadonlyMap<number, StreamTotals>): AccountUsage {
     const usage = sumOf([this.#here(account), ...this.#others(account.name)]);
     const { granted } = account.resources;
-    const shown = (tier: TierUsage, reserved: Reservations): Omit<AccountUsage, "limits"> => ({
+    const shown = (tier: TierUsage, reserved: StreamTotals): Omit<AccountUsage, "limits"> => ({
       memory: tier.memory,
       storage: tier.storage,
       // See `consumersChanged`. Clients that validate replies reject a negative count.
@@ -99,22 +101,18 @@ export class ClusterUsage implements Disposable {
       reservedStorage: reserved.file,
       streams: reserved.streams,
     });
-    const all = noReservations();
-    const byReplicas = new Map<number, Reservations>();
-    for (const config of streams) {
-      const bytes = reservedBytesOf(config);
-      reserve(all, config.storage, bytes);
-      reserve(
-        byReplicas.getOrInsertComputed(config.replicas, noReservations),
-        config.storage,
-        bytes,
-      );
+    const all = { ...noStreams };
+    const byReplicas = new Map([...totals].filter(([, { streams }]) => streams > 0));
+    for (const { streams, memory, file } of byReplicas.values()) {
+      all.streams += streams;
+      all.memory += memory;
+      all.file += file;
     }
     const tiers = new Set([...Object.keys(usage).map(Number), ...byReplicas.keys()]);
     const byTier = new Map(
       Array.from(tiers, (replicas) => [
         `R${replicas}`,
-        shown(usage[replicas] ?? noUsage, byReplicas.get(replicas) ?? noReservations()),
+        shown(usage[replicas] ?? noUsage, byReplicas.get(replicas) ?? noStreams),
       ]),
     );
     const total = Object.values(usage).reduce(added, noUsage);
@@ -320,22 +318,6 @@ function isSameUsage(one: Usage, other: Usage): boolean {
         one[replicas]?.ofOtherTiers === other[replicas]?.ofOtherTiers,
     )
   );
-}
-
-/** The number of some streams, and the bytes that they reserve. */
-interface Reservations extends Record<Storage, number> {
-  streams: number;
-}
-
-function noReservations(): Reservations {
-  return { streams: 0, memory: 0, file: 0 };
-}
-
-function reserve(sum: Reservations, storage: Storage, bytes: number): void {
-  sum.streams += 1;
-  if (bytes > 0) {
-    sum[storage] += bytes;
-  }
 }
 
 function readUsage(value: unknown): Usage {

@@ -42,7 +42,7 @@ import {
   validateCreate,
   validateUpdate,
 } from "../assets/account-checks.ts";
-import type { ConfigIndex } from "../assets/config-index.ts";
+import { type ConfigIndex, totalsOf } from "../assets/config-index.ts";
 import { KeyedQueue } from "../assets/keyed-queue.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { disablesTier, disablingRefusal } from "../stream/config/tier-config.ts";
@@ -461,10 +461,16 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   usage(account: ApiAccount): AccountUsage {
-    const assets = this.#deps.account(account.name);
-    return assets === null
-      ? account.usage()
-      : this.#deps.usage.of(assets, this.configs(account.name));
+    const { meta, streamsOf, usage } = this.#deps;
+    const { name } = account;
+    const assets = this.#deps.account(name);
+    if (assets === null) {
+      return account.usage();
+    }
+    return usage.of(
+      assets,
+      meta.group === null ? totalsOf(this.configs(name)) : streamsOf(name).totals,
+    );
   }
 
   consumersChanged({ access }: ApiStream, change: number, consumer: ApiConsumer): void {

@@ -205,6 +205,10 @@ test("an account's usage and limits are totals across all servers", async () => 
       reserved: 5000,
       storage: 3 * (state?.bytes ?? 0),
     });
+    await cluster.ask(0, "$JS.API.STREAM.UPDATE.O", { ...alone, max_bytes: 700 }, done);
+    await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", done);
+    const later = await cluster.ask(2, "$JS.API.INFO", "", ({ body }) => JSON.parse(body));
+    expect(later).toMatchObject({ streams: 1, reserved_storage: 700, reserved_memory: 0 });
   });
 }, 60_000);
 
