@@ -39,7 +39,8 @@ func lightRows() {
 				queues := sized[1] * times
 				r.startJetStream(sized[0], "")
 				r.manyQueues(queues)
-				time.Sleep(2 * time.Second)
+				// Midge collects the garbage of the setup once, after five seconds of rest.
+				time.Sleep(8 * time.Second)
 				return func(i int) {
 					// The last round is not measured.
 					if time.Sleep(time.Second); i == r.total-1 {

@@ -169,8 +169,8 @@ func queueScene(size, count int, more ...probe) scene {
 		until("the replicas", r.serverWith(metaLeader).IsHealthy)
 	}, append(more,
 		probe{"jsz", 20, 0, ask("/jsz?consumers=1&config=1", lists(`"stream_name"`, unpaged))},
-		probe{"stream-list", 30, 0, ask("$JS.API.STREAM.LIST", lists(`"created"`, 256))},
-		probe{"small-requests", 50, 0, []inquiry{
+		probe{"stream-list", 120, 0, ask("$JS.API.STREAM.LIST", lists(`"created"`, 256))},
+		probe{"small-requests", 120, 0, []inquiry{
 			healthz, varz, ping, {"/jsz", counts("streams")}, {"$JS.API.STREAM.NAMES", lists(`"m`, 1024)},
 			{`$JS.API.STREAM.NAMES {"subject":"m7.x"}`, has(`["m7"]`)},
 		}},
@@ -187,8 +187,8 @@ var consumerScene = scene{"consumers-r1", 100, func(r *rig, count int) {
 	})
 }, []probe{
 	{"jsz", 20, 0, ask("/jsz?consumers=1&config=1", lists(`"stream_name"`, unpaged))},
-	{"consumer-list", 30, 0, ask("$JS.API.CONSUMER.LIST.s", lists(`"stream_name"`, 256))},
-	{"small-requests", 50, 0, []inquiry{healthz, {"/jsz", counts("consumers")}, {"$JS.API.CONSUMER.NAMES.s", counts("total")}, {"$JS.API.INFO", counts("consumers")}}},
+	{"consumer-list", 80, 0, ask("$JS.API.CONSUMER.LIST.s", lists(`"stream_name"`, 256))},
+	{"small-requests", 120, 0, []inquiry{healthz, {"/jsz", counts("consumers")}, {"$JS.API.CONSUMER.NAMES.s", counts("total")}, {"$JS.API.INFO", counts("consumers")}}},
 	{"metrics", 20, 1, ask("/metrics", lists("\njetstream_consumer_num_pending{", 1000))},
 	{"dashboard", 20, 1, []inquiry{diagnosis, {"/dashboard/stream?account=A&name=s", has(`"c1"`)}}},
 }}
@@ -201,9 +201,9 @@ var accountScene = scene{"accounts-r1", 100, func(r *rig, count int) {
 		must(js.CreateStream(ctx, config{Name: "s", Storage: jetstream.MemoryStorage}))
 	}
 }, []probe{
-	{"accstatz", 30, 0, ask("/accstatz", func(response string, count int) bool { return strings.Count(response, `"acc"`) == count+2 })},
-	{"jsz", 20, 0, ask("/jsz?accounts=1&streams=1", lists(`"stream_detail"`, 1024))},
-	{"small-requests", 50, 0, []inquiry{
+	{"accstatz", 80, 0, ask("/accstatz", func(response string, count int) bool { return strings.Count(response, `"acc"`) == count+2 })},
+	{"jsz", 40, 0, ask("/jsz?accounts=1&streams=1", lists(`"stream_detail"`, 1024))},
+	{"small-requests", 120, 0, []inquiry{
 		healthz, varz, ping, {"/accountz", has(`"t7"`)}, {"/subsz", has(`"num_cache"`)}, {"/jsz?acc=t7", counts("streams")},
 		{"$SYS.REQ.ACCOUNT.t7.JSZ", has(`"t7"`)}, {"$SYS.REQ.ACCOUNT.t7.CONNZ", lists(`"cid"`, 1)}, {"$SYS.REQ.ACCOUNT.t7.SUBSZ", has(`"num_cache"`)},
 	}},
@@ -220,7 +220,7 @@ func linkScene(name, path string, configs func(a, b string) []string) scene {
 		r.start(monitored(0, "")+settings[0], monitored(0, "")+settings[1])
 		r.subscribeMany(r.servers[1].Address, "s", count)
 		r.awaitResponse(path, hasAll, count)
-	}, []probe{{name, 50, 0, ask(path, hasAll)}}}
+	}, []probe{{name, 80, 0, ask(path, hasAll)}}}
 }
 
 func linkScenes() []scene {
@@ -248,8 +248,8 @@ var leafScene = scene{"leafnodes", 50, func(r *rig, count int) {
 	r.start(monitored(count, "")+fmt.Sprintf("leafnodes { listen: %s, compression: off, authorization { timeout: 10 } }", hub), monitored(count, "")+fmt.Sprintf("leafnodes { remotes: [%s] }", remotes))
 	r.awaitResponse("/leafz", counts("leafnodes"), count)
 }, []probe{
-	{"leafz", 50, 0, ask("/leafz", lists(`"is_spoke"`, unpaged))},
-	{"small-requests", 50, 0, []inquiry{{"/varz", counts("leafnodes")}, {"/leafz?acc=t7", lists(`"is_spoke"`, 1)}, {"/accountz?acc=t7", has(`"t7"`)}}},
+	{"leafz", 200, 0, ask("/leafz", lists(`"is_spoke"`, unpaged))},
+	{"small-requests", 120, 0, []inquiry{{"/varz", counts("leafnodes")}, {"/leafz?acc=t7", lists(`"is_spoke"`, 1)}, {"/accountz?acc=t7", has(`"t7"`)}}},
 }}
 
 // nats.js requests the account's information whenever it starts.
@@ -274,7 +274,7 @@ var absentReaderScene = scene{"absent-readers-r1", 50, func(r *rig, count int) {
 
 func scenes() []scene {
 	return append(linkScenes(), connectionScene, consumerScene, accountScene, leafScene, clusterScene, absentReaderScene,
-		queueScene(1, 100, loadz, probe{"ping-jsz", 20, 0, ask(`$SYS.REQ.SERVER.PING.JSZ {"streams":true}`, lists(`"first_seq"`, unpaged))}),
+		queueScene(1, 100, loadz, probe{"ping-jsz", 80, 0, ask(`$SYS.REQ.SERVER.PING.JSZ {"streams":true}`, lists(`"first_seq"`, unpaged))}),
 		queueScene(3, 20, probe{"raftz", 50, 0, ask("/raftz", has(`"_meta_"`))}))
 }
 
