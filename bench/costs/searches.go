@@ -37,6 +37,16 @@ func bucketSearchRows(suffix string, times int) {
 			expect(count(must(kv.ListKeysFiltered(ctx, fmt.Sprintf("%d.>", i*7%150))).Keys()), 200*times)
 		}
 	})
+	// A server may remember a filter's count, so these rows vary its spelling too.
+	create := func(name string, filter func(i int) string, pending int) {
+		addJetStream(name+suffix, 150, 0, 1, 1, func(r *rig) step {
+			r.keysOfPrefixes(bucket{}, 150, 30000*times, 64)
+			s := must(r.js.Stream(ctx, "KV_b"))
+			return func(i int) { createOnce(s, []string{"$KV.b.", "$KV.*.", "*.b.", "*.*."}[i/150%4]+filter(i), pending) }
+		})
+	}
+	create("consumer-create-keys-prefix", func(i int) string { return fmt.Sprintf("%d.%c", i%150, "*>"[i/600%2]) }, 200*times)
+	create("consumer-create-keys-suffix", func(i int) string { return fmt.Sprintf("*.%d", i%(200*times)) }, 150)
 	addJetStream("kv-keys-5k"+suffix, 30/times, 0, 1, 1, func(r *rig) step {
 		kv := r.keysOfPrefixes(bucket{}, 10, 2000*times, 5000)
 		return func(int) { expect(count(must(kv.ListKeys(ctx)).Keys()), 2000*times) }
@@ -66,6 +76,13 @@ func (r *rig) largeStream(prefixes int) jetstream.Stream {
 	return s
 }
 
+// createOnce creates a consumer, checks its number of pending messages, and deletes it.
+func createOnce(s jetstream.Stream, filter string, pending int) {
+	info := must(s.CreateConsumer(ctx, consumer{FilterSubject: filter, MemoryStorage: true})).CachedInfo()
+	expect(info.NumPending, uint64(pending))
+	check(s.DeleteConsumer(ctx, info.Name))
+}
+
 // readOnce reads the first messages of a temporary consumer, and returns the last of them.
 func readOnce(s jetstream.Stream, c consumer, messages int) (last *jetstream.MsgMetadata) {
 	c.AckPolicy, c.MemoryStorage = jetstream.AckNonePolicy, true
@@ -88,11 +105,7 @@ func streamSearchRows(suffix string, times int) {
 	}
 	create := func(filter func(prefix int) string, pending int) func(*rig, jetstream.Stream) func(int) {
 		return func(_ *rig, s jetstream.Stream) func(int) {
-			return func(prefix int) {
-				info := must(s.CreateConsumer(ctx, consumer{FilterSubject: filter(prefix), MemoryStorage: true})).CachedInfo()
-				expect(info.NumPending, uint64(pending))
-				check(s.DeleteConsumer(ctx, info.Name))
-			}
+			return func(prefix int) { createOnce(s, filter(prefix), pending) }
 		}
 	}
 	below := func(prefix int) string { return fmt.Sprintf("s.%d.*", prefix) }
