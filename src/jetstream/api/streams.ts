@@ -2,7 +2,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
-import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
+import { GradualValue } from "../../formats/gradual-json.ts";
 import { flag, integer, type Kind, plainText, sequence, shape } from "../../formats/json-kinds.ts";
 import { closureOf } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
@@ -114,13 +114,13 @@ export function streamInfo(call: ApiCall): void {
 }
 
 /** Sends stream info whose state lists subjects or deleted sequences. */
-function* answerLongInfo(call: ApiCall, fields: Readonly<Record<string, unknown>>): Gradual<void> {
-  let state = "";
-  for (const piece of jsonPieces(fields["state"])) {
-    state += piece;
+function answerLongInfo(call: ApiCall, fields: Readonly<Record<string, unknown>>): Gradual<void> {
+  // Only a direct property can make the reply gradual, and the lists are inside the state.
+  const state = new GradualValue(function* () {
     yield;
-  }
-  call.answerEncoded([...jsonPieces({ ...fields, state: new EncodedJson(state) })].join(""), {});
+    return fields["state"];
+  });
+  return call.answerGradually({ ...fields, state });
 }
 
 /** `STREAM.DELETE.<stream>` */
