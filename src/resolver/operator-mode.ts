@@ -10,7 +10,7 @@ import {
   MemoryResolver,
   ResolverUnavailable,
 } from "../auth/jwt/account-resolver.ts";
-import { decodeJwtOf, issueTimeOf, timeError } from "../auth/jwt/jwt.ts";
+import { decodeJwtOf, timeError } from "../auth/jwt/jwt.ts";
 import type { Trust } from "../auth/jwt/trust.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -417,9 +417,9 @@ export class OperatorMode implements PushTarget, Disposable {
     if (!claims.ok) {
       return claims;
     }
-    const { crypto } = this.#host;
-    const former = this.#loaded.byKey.get(publicKey)?.text ?? "";
-    const isOlder = former !== "" && issueTimeOf(former, crypto) > issueTimeOf(text, crypto);
+    const former = this.#loaded.byKey.get(publicKey);
+    const isOlder =
+      former !== undefined && former.text !== "" && former.claims.issuedAt > claims.value.issuedAt;
     return isOlder && !tolerance.mayBeOlder
       ? refused(olderJwtError)
       : await this.#install(claims.value, text);
