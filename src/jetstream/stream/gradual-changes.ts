@@ -2,8 +2,9 @@
 // after the other.
 
 import type { JobQueue } from "../../base/scheduler.ts";
-import { maxStepCost } from "../store/index/search-costs.ts";
-import type { StoreSearch } from "../store/message-store.ts";
+import { maxBatchMessages } from "../store/index/removal-batch.ts";
+import { averageRecordCost, maxStepCost } from "../store/index/search-costs.ts";
+import type { StoreSearch, StoreState } from "../store/message-store.ts";
 import type { Committer } from "./committer.ts";
 
 /** The most messages that one step removes one by one. That takes a few milliseconds at most. */
@@ -13,6 +14,31 @@ export const maxRemovalsPerStep = 250;
  * are applied. This bounds the work of one commit.
  */
 const maxUnappliedSteps = 16;
+const rangeMessagesPerStep = 512;
+/**
+ * The further cost of a message in a range: if it needs a tombstone or its own update of the
+ * subject tree, and if its deadline may have to leave the queue of TTLs.
+ */
+const scatteredCost = 3;
+const ttlCost = 28;
+
+/**
+ * The messages of a range that one step has the store remove in batches. `isPrefix` means that all
+ * of the stream's oldest messages are removed, which is cheapest.
+ */
+export function rangeMessages(
+  state: StoreState,
+  { allowMessageTtl }: { readonly allowMessageTtl: boolean },
+  listenerCount: number,
+  isPrefix: boolean,
+): number {
+  const cost =
+    averageRecordCost(state) +
+    listenerCount / 4 +
+    (allowMessageTtl ? ttlCost : 0) +
+    (isPrefix && state.subjects <= maxStepCost ? 0 : scatteredCost);
+  return Math.max(maxRemovalsPerStep, Math.floor(maxBatchMessages / cost));
+}
 
 /**
  * Returns whether there is more to do. After "waiting", no further step is taken until it has
@@ -72,9 +98,9 @@ export class GradualChanges {
     return isAllowed;
   }
 
-  /** Reports that applying the running step's entries costs as much as this many steps. */
-  countAs(steps: number): void {
-    this.#unappliedSteps += steps - 1;
+  /** Reports that the running step has proposed a range, which counts as several steps. */
+  countRange(messages: number): void {
+    this.#unappliedSteps += Math.ceil(messages / rangeMessagesPerStep) - 1;
   }
 
   /** Calls each step one last time. The caller has made sure that they all give up. */

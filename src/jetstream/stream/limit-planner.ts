@@ -6,13 +6,15 @@
 import { TextBytes } from "../../base/text-bytes.ts";
 import { hasWildcardBytes } from "../../subjects/subject.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
-import { maxStepCost } from "../store/index/search-costs.ts";
+import { endOfRange, maxStepCost } from "../store/index/search-costs.ts";
+import { endOfCached } from "../store/message-reads.ts";
 import type { MessageStore, SubjectTotals } from "../store/message-store.ts";
+import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
-import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
+import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
 import { type LimitRemovals, type StreamLimit, streamLimit } from "./limit-removals.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import type { BatchEntry, Removed, StreamEntry } from "./stream-entry.ts";
@@ -23,6 +25,12 @@ import type { RetentionView } from "./stream-view.ts";
  * millisecond.
  */
 const maxScannedSubjects = 1000;
+/**
+ * If at least one of this many messages exceeds the per-subject limit, all are visited in order.
+ */
+const denseShare = 16;
+
+const visited: MessageView = new MessageView();
 
 export interface LimitPlannerDeps {
   readonly store: MessageStore;
@@ -33,6 +41,7 @@ export interface LimitPlannerDeps {
   readonly limitRemovals: LimitRemovals;
   /** False once nothing can be removed any more. */
   readonly isAlive: () => boolean;
+  readonly hasListeners: () => boolean;
   /**
    * A read failed, so the stream may still exceed its limits: `enforce` should be called again
    * later.
@@ -62,6 +71,9 @@ export class LimitPlanner {
   #isUnreadable = false;
   /** `#subjectsOver` is incomplete, because a read failed while it was being filled. */
   #mustFindSubjects = false;
+  /** The sequences that `#evictInOrder` has yet to visit. */
+  #orderedFrom = 0;
+  #orderedBelow = 0;
 
   constructor(deps: LimitPlannerDeps) {
     this.#deps = deps;
@@ -174,9 +186,13 @@ export class LimitPlanner {
       this.#findSubjectsOver();
     }
     this.#isUnreadable = false;
+    if (this.#evictRange()) {
+      return true;
+    }
     this.#scanSubjects();
     const maxCost = this.#store.search.cost + maxStepCost;
     let left = maxRemovalsPerStep - this.#evictOldest(null, maxRemovalsPerStep);
+    left = this.#evictInOrder(left, maxCost);
     while (left > 0 && !this.#isUnreadable) {
       const subject = this.#subjectsOver.at(-1);
       if (subject === undefined) {
@@ -191,6 +207,72 @@ export class LimitPlanner {
     }
     this.#endRound();
     return left === 0 || (this.#scanAfter !== null && !this.#isUnreadable);
+  }
+
+  /**
+   * Removes a range of the messages beyond `max_msgs`, unless something must follow each of them.
+   * Other replicas may have messages that this one has lost. Returns whether it has proposed one.
+   */
+  #evictRange(): boolean {
+    const [store, config] = [this.#store, this.#config];
+    const { messages, firstSequence, lastSequence } = store.state;
+    const count = Math.min(
+      messages - config.maxMessages,
+      rangeMessages(store.state, config, 0, true),
+    );
+    const isPlain = !config.allowSchedules && !this.#deps.hasListeners() && store.lost === null;
+    const isLimited = config.discard === "old" && config.maxMessages > 0;
+    if (
+      !isLimited ||
+      count <= maxRemovalsPerStep ||
+      !isPlain ||
+      this.#committer.inFlight !== null
+    ) {
+      return false;
+    }
+    const below = endOfCached(
+      store,
+      firstSequence,
+      endOfRange(store, firstSequence, count, lastSequence),
+    );
+    const removed = this.#committer.propose({
+      kind: "purge",
+      filter: "",
+      below,
+      isFew: true,
+      isEviction: true,
+    });
+    this.#deps.changes.countRange(count);
+    // After a failure, evicting the next message reports it.
+    return removed !== "unavailable" && store.failure === null;
+  }
+
+  /**
+   * Visits the subjects in the order of their messages, because a subject's next message is then
+   * found without a scan. Returns the evictions that are left of this step.
+   */
+  #evictInOrder(maxEvictions: number, maxCost: number): number {
+    const store = this.#store;
+    let left = maxEvictions;
+    while (left > 0 && this.#orderedFrom < this.#orderedBelow && !this.#isUnreadable) {
+      const isFound = attemptRead(() =>
+        store.describeNext(SubjectFilter.all, this.#orderedFrom, visited),
+      );
+      const { messages, subjects } = store.state;
+      const max = this.#config.maxMessagesPerSubject;
+      if (isFound !== true || max <= 0 || messages <= subjects * max) {
+        // `#scanSubjects` finds the remaining subjects.
+        this.#orderedBelow = 0;
+        break;
+      }
+      this.#orderedFrom = visited.sequence + 1;
+      left -= this.#evictOldest(
+        this.#key.copy(visited.bytes, visited.subjectStart, visited.subjectLength),
+        1,
+      );
+      left = store.search.cost < maxCost ? left : 0;
+    }
+    return left;
   }
 
   #endRound(): void {
@@ -273,6 +355,10 @@ export class LimitPlanner {
     // have.
     const { messages, subjects } = this.#store.state;
     this.#scanAfter = max > 0 && messages - subjects >= max ? "" : null;
+    const minExcess = max > 0 ? messages - subjects * max : 0;
+    const isDense = minExcess > maxRemovalsPerStep && minExcess * denseShare >= messages;
+    this.#orderedFrom = 0;
+    this.#orderedBelow = isDense ? this.#store.state.lastSequence + 1 : 0;
     if (max > 0) {
       const proposed = attemptRead(() => this.#view.proposedSubjects);
       this.#mustFindSubjects = proposed === "unavailable";

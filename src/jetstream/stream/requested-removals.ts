@@ -7,7 +7,6 @@ import type { Timers } from "../../ports/timers.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
-import { maxBatchMessages } from "../store/index/removal-batch.ts";
 import { averageRecordCost, endOfRange, maxStepCost } from "../store/index/search-costs.ts";
 import { describeMessage } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -15,7 +14,7 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
-import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
+import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
 import { type Cut, cutBehind, firstKept, loadRange } from "./purge-plan.ts";
 import { stepWith } from "./scans.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
@@ -53,14 +52,6 @@ const loggingCost = 32;
  * searching them first.
  */
 const denseShare = 16;
-/** Each such number of messages in a range counts as one step of a gradual change. */
-const rangeMessagesPerStep = 512;
-/**
- * The further cost of a message in a range: if it needs a tombstone or its own update of the
- * subject tree, and if its deadline may have to leave the queue of TTLs.
- */
-const scatteredCost = 3;
-const ttlCost = 28;
 
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
 
@@ -183,8 +174,7 @@ class WidePurge {
   readonly #filter: string;
   readonly #wanted: SubjectFilter;
   readonly #request: PurgeRequest;
-  /** The cost of each message in a range that follows from the stream's consumers and TTLs. */
-  readonly #messageCost: number;
+  readonly #target: RemovalTarget;
   readonly #entryCost: number;
   /** Whether many of the last range's messages have matched. */
   #isDense = false;
@@ -196,18 +186,15 @@ class WidePurge {
   /** A cold step without a load to wait for is repeated with blocking reads. */
   #mayWait = true;
 
-  private constructor(
-    { store, config, isReplicated, listenerCount }: RemovalTarget,
-    request: PurgeRequest,
-    wanted: SubjectFilter,
-  ) {
+  private constructor(target: RemovalTarget, request: PurgeRequest, wanted: SubjectFilter) {
+    const { store, isReplicated, listenerCount } = target;
     const { sequence } = request;
     const below = sequence > 0 ? sequence : store.state.lastSequence + 1;
     this.#store = store;
     this.#isReplicated = isReplicated;
     this.#filter = wanted.isAll ? "" : request.filter;
     this.#wanted = wanted;
-    this.#messageCost = listenerCount / 4 + (config.allowMessageTtl ? ttlCost : 0);
+    this.#target = target;
     this.#entryCost = baseEntryCost + listenerCount;
     this.#request = { ...request, sequence: below };
   }
@@ -335,7 +322,7 @@ class WidePurge {
       }
       if (wanted.isAll || this.#isDense) {
         next = yield* this.#proposeRange(propose, from, limit);
-        changes.countAs(Math.ceil(this.#rangeMessages / rangeMessagesPerStep));
+        changes.countRange(this.#rangeMessages);
         yield;
         [removalsLeft, costBefore, followerCost] = [maxRemovalsPerStep, store.search.cost, 0];
         continue;
@@ -380,12 +367,9 @@ class WidePurge {
     return below;
   }
 
-  /** The store removes a range in batches. Its oldest messages are the cheapest to remove. */
   get #rangeMessages(): number {
-    const { state } = this.#store;
-    const isScattered = !this.#wanted.isAll || state.subjects > maxStepCost;
-    const cost = averageRecordCost(state) + this.#messageCost + (isScattered ? scatteredCost : 0);
-    return Math.max(maxRemovalsPerStep, Math.floor(maxBatchMessages / cost));
+    const { store, config, listenerCount } = this.#target;
+    return rangeMessages(store.state, config, listenerCount, this.#wanted.isAll);
   }
 
   /**

@@ -187,6 +187,7 @@ export class Stream implements StreamCore {
       committer,
       config,
       limitRemovals: this.limitRemovals,
+      hasListeners: () => this.listenerCount > 0,
       onUnreadable: () => this.#later.retry(),
     });
     this.#expiry = this.#makeExpiry(longWork);

@@ -389,8 +389,10 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     const { index } = this.#source;
     const hops = index.messagesOf(subject) - 1;
     const isShorter = hops < maxHops && hops * maxHops < to - from;
+    // If the subjects lose their messages in turn, the stream's first message is the one wanted.
+    const guesses = from <= index.state.firstSequence ? 1 : 0;
     // A long history is scanned only until following its links would have been cheaper.
-    let untilLinks = isShorter ? 0 : Math.max(hops, maxHops) * linkCost;
+    let untilLinks = isShorter ? guesses : Math.max(hops, maxHops) * linkCost;
     let left = singleSubjectScanLimit;
     for (let at = index.nextPresent(from); at <= to; at = index.nextPresent(at + 1)) {
       if (untilLinks-- === 0) {

@@ -158,6 +158,35 @@ describe.each([
     });
   }, 120_000);
 
+  test("reaches lowered limits in one pass, while messages arrive", async () => {
+    const model = new ModelledStream(seed, storage, replicas);
+    const { stream } = model;
+    const subjectOf = (sequence: number): string => `s.${e}${sequence % 25}`;
+    await stream.cluster.play(async () => {
+      await stream.fill();
+      await model.publish(size / 2, subjectOf);
+      for (const [limits, messages] of [
+        [{ max_msgs: 8000 }, 8000],
+        [{ max_msgs_per_subject: 20 }, 500],
+      ] as const) {
+        const { config } = await stream.api("STREAM.INFO.S");
+        const before = model.stores.map(({ search }) => ({ search, cost: search.cost }));
+        const updated = stream.api("STREAM.UPDATE.S", Object.assign({}, config, limits));
+        await stream.cluster.pause(1);
+        await model.publish(batchSize, subjectOf);
+        await updated;
+        await stream.cluster.pause(1000);
+        for (const { state } of model.stores) {
+          const firstSequence = state.lastSequence - messages + 1;
+          expect(state).toMatchObject({ messages, firstSequence, deleted: 0, subjects: 25 });
+        }
+        for (const { search, cost } of replicas === 1 ? before : []) {
+          expect(search.cost - cost).toBeLessThan(10 * 8000);
+        }
+      }
+    });
+  }, 120_000);
+
   test("searches a few records for each scattered match, on every replica", async () => {
     const model = new ModelledStream(seed, storage, replicas);
     const gap = 125;

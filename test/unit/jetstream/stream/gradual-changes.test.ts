@@ -129,6 +129,7 @@ describe("lowered limits", () => {
   const narrower = [{ maxMessages: 100 }, { maxMessagesPerSubject: 3 }, { maxBytes: 3000 }];
   test.each(narrower)("%j are enforced incrementally, even while messages arrive", (limits) => {
     const rig = filledRig();
+    rig.stream.listen(new TestListener("s.>"));
     let isDone = false;
     rig.stream.update({ ...rig.stream.config, ...limits }, () => {
       isDone = true;
@@ -146,6 +147,34 @@ describe("lowered limits", () => {
     }
     expect(rig.sequences).toEqual(atOnce.sequences);
   });
+});
+
+test("without consumers, a lowered max_msgs removes ranges, and no more than it must", () => {
+  const rig = filledRig(many);
+  for (const sequence of [2, 700, 9000, 9950]) {
+    rig.stream.removeMessage(sequence, false, () => undefined);
+  }
+  const expected = rig.sequences.slice(-100);
+  using single = spyOn(rig.store, "remove");
+  rig.stream.update({ ...rig.stream.config, maxMessages: 100 });
+  expect(rig.store.state.messages).toBeGreaterThanOrEqual(many - 4 - maxBatchMessages);
+  rig.time.turn();
+  expect(rig.sequences).toEqual(expected);
+  expect(single.mock.calls.length).toBeLessThanOrEqual(maxRemovalsPerStep);
+});
+
+test("lowering the limit of interleaved subjects keeps the newest of each, in one pass", () => {
+  const rig = new StreamRig();
+  const sequences = Array.from({ length: 6000 }, (_, index) => index + 1);
+  // The last subject has fewer messages than the limit.
+  const subjectAt = (at: number): string => `s.${at > 5995 ? "few" : at % 20}`;
+  rig.askTogether(sequences.map((at) => ({ subject: subjectAt(at), body: "", reply: "" })));
+  rig.time.turn();
+  const { cost } = rig.store.search;
+  rig.stream.update({ ...rig.stream.config, maxMessagesPerSubject: 10 });
+  rig.time.turn();
+  expect(rig.store.search.cost - cost).toBeLessThan(3 * sequences.length);
+  expect(rig.sequences).toEqual(sequences.slice(-205));
 });
 
 test("limits that change during enforcement apply from then on", () => {
