@@ -273,23 +273,6 @@ func deliveryRows(suffix string, times int) {
 	}
 	redeliver("redelivery-backoff", consumer{BackOff: []time.Duration{100 * time.Millisecond, 200 * time.Millisecond, time.Minute}}, func(jetstream.Msg) {})
 	redeliver("redelivery-nak-delay", consumer{}, func(m jetstream.Msg) { m.NakWithDelay(100 * time.Millisecond) })
-	// Each step publishes ten messages for each of 100 or 1,000 keys.
-	addJetStream("key-order"+suffix, 1, 0, 1000*times, 1, func(r *rig) step {
-		r.needs(1)
-		c := consumer{Durable: "c", Metadata: map[string]string{"midge.order.key": "subject"}}
-		done := work(r.stream(config{}, 0), c, make(chan bool, 1000*times))
-		return func(int) {
-			r.fill(1000*times, 256, func(i int) string { return fmt.Sprintf("s.%d", i%(100*times)) })
-			await(done, 1000*times)
-		}
-	})
-	addJetStream("dead-letter"+suffix, 1, 0, 300*times, 1, func(r *rig) step {
-		r.needs(1)
-		done := work(r.create("dead", config{}), consumer{Durable: "c"}, make(chan bool, 300*times))
-		c := consumer{Durable: "c", Metadata: map[string]string{"midge.dead_letter.subject": "dead.s"}}
-		must(must(r.stream(config{Retention: jetstream.WorkQueuePolicy}, 0).CreateConsumer(ctx, c)).Consume(func(m jetstream.Msg) { m.Term() }))
-		return func(int) { r.fill(300*times, 256, subject); await(done, 300*times) }
-	})
 }
 
 // In these rows, a stream has many consumers, each with a prefix of its own.
@@ -346,10 +329,18 @@ func manyConsumerRows(suffix string, times int) {
 	})
 	for _, retention := range []jetstream.RetentionPolicy{limits, jetstream.InterestPolicy, jetstream.WorkQueuePolicy} {
 		kind := []string{"", "-interest", "-queue"}[retention]
-		many("create-delete"+kind, 40, 20, retention, func(_ *rig, s jetstream.Stream) step {
+		replicated := 0
+		if retention == limits {
+			replicated = 20
+		}
+		steps := 40
+		if retention == jetstream.InterestPolicy {
+			steps /= times // With 1,000 consumers, nats-server takes about 90 ms for a step.
+		}
+		many("create-delete"+kind, steps, replicated, retention, func(_ *rig, s jetstream.Stream) step {
 			return func(i int) { check(s.DeleteConsumer(ctx, create(s, consumers+i).CachedInfo().Name)) }
 		})
-		many("job"+kind, 200, 100, retention, func(r *rig, s jetstream.Stream) step {
+		many("job"+kind, 200, 5*replicated, retention, func(r *rig, s jetstream.Stream) step {
 			done := work(s, consumer{Durable: "worker", FilterSubject: "s.job.*"}, make(chan bool, 1))
 			return func(i int) { must(r.js.Publish(ctx, "s.job.x", body(i, 256))); await(done, 1) }
 		})
