@@ -39,6 +39,7 @@ var (
 	scratch    string
 	ctx        = context.Background()
 	only       = flag.String("only", ".*", "comma-separated regular expressions for whole row names")
+	onlySize   = flag.String("size", "", "usual or x10: run only the rows of this size")
 	maxRatio   = flag.Float64("max", 0, "exit with 1 if a warm CPU ratio is above this")
 	warmUp     = flag.Int("warm", 2, "unmeasured rounds between the cold round and the warm ones")
 	rounds     = flag.Int("rounds", 2, "warm rounds")
@@ -208,13 +209,17 @@ func main() {
 	}
 	wanted := regexp.MustCompile("^(" + strings.ReplaceAll(*only, ",", "|") + ")$")
 	rows = slices.DeleteFunc(rows, func(w row) bool { return !wanted.MatchString(w.name) })
+	isAnyWanted := len(rows) > 0
+	rows = slices.DeleteFunc(rows, func(w row) bool {
+		return *onlySize != "" && (*onlySize == "x10") != strings.Contains(w.name, "-x10")
+	})
 	if *list {
 		for _, w := range rows {
 			fmt.Println(w.name)
 		}
 		return
 	}
-	if flag.NArg() < 1 || flag.NArg() > 2 || len(rows) == 0 || *runs < 1 || *rounds < 1 || *warmUp < 0 {
+	if flag.NArg() < 1 || flag.NArg() > 2 || !isAnyWanted || !slices.Contains([]string{"", "usual", "x10"}, *onlySize) || *runs < 1 || *rounds < 1 || *warmUp < 0 {
 		fmt.Println("usage: costs [FLAGS] SERVER-A [SERVER-B], with at least one row; see -help and -list")
 		os.Exit(2)
 	}

@@ -6,6 +6,11 @@ import { generator } from "../support/generators.ts";
 import { compiled, previousRelease } from "../support/release-builds.ts";
 
 const maxRatio = 1.3;
+/** One round of a large row is long enough to warm a server up. */
+const passes = [
+  { size: "usual", warm: 4, rounds: 3 },
+  { size: "x10", warm: 0, rounds: 1 },
+] as const;
 
 /** Prints the table, and returns the rows that failed or cost too much. */
 async function rejectedRows(
@@ -28,13 +33,15 @@ async function rejectedRows(
 }
 
 const servers = [compiled(root), previousRelease()];
-const flags = ["-reuse", "-warm=4", "-rounds=3", ...process.argv.slice(2)];
-const suspects = await rejectedRows(flags, servers);
-if (suspects.length > 0) {
-  // Among so many short measurements, a few exceed the limit by chance.
-  const confirmed = await rejectedRows(
-    [...flags, "-runs=3", "-rounds=6", `-only=${suspects.join()}`],
-    servers,
-  );
-  process.exitCode = confirmed.length > 0 ? 1 : 0;
+for (const { size, warm, rounds } of passes) {
+  const flags = ["-reuse", `-warm=${warm}`, `-rounds=${rounds}`, ...process.argv.slice(2)];
+  const suspects = await rejectedRows([...flags, `-size=${size}`], servers);
+  if (suspects.length > 0) {
+    // Among so many short measurements, a few exceed the limit by chance.
+    const confirmed = await rejectedRows(
+      [...flags, "-runs=3", `-rounds=${2 * rounds}`, `-only=${suspects.join()}`],
+      servers,
+    );
+    process.exitCode ||= confirmed.length > 0 ? 1 : 0;
+  }
 }
