@@ -48,8 +48,8 @@ const baseEntryCost = 32;
 /** The further cost of logging and replicating it. */
 const loggingCost = 32;
 /**
- * While at least one of this many messages matches, the leader proposes whole ranges without
- * searching them first.
+ * While at least one of this many sequences matches, the leader proposes whole ranges without
+ * searching them first. Gaps count, because the store also passes over removed records.
  */
 const denseShare = 16;
 
@@ -329,12 +329,11 @@ class WidePurge {
       }
       const span = Math.ceil(maxWindowCost / averageRecordCost(store.state));
       const end = endOfRange(store, from, span, limit);
-      const examined = store.index.countBetween(from, end - 1);
       const cut = yield* this.#search(
         cutBehind(store, wanted, from, removalsLeft, end, this.#maxSkipped),
       );
       followerCost += this.#proposeCut(propose, cut);
-      this.#isDense = cut.messages >= denseShare && cut.messages * denseShare >= examined;
+      this.#isDense = cut.messages >= denseShare && cut.messages * denseShare >= end - from;
       removalsLeft -= cut.messages;
       next = removalsLeft === 0 ? cut.below : end;
       // Each further step would cost another sync.
@@ -358,10 +357,9 @@ class WidePurge {
     const end = Math.min(limit, store.state.lastSequence + 1);
     const below = endOfRange(store, from, this.#rangeMessages, end);
     yield* this.#search(loadRange(store, from, below));
-    const examined = store.index.countBetween(from, below - 1);
     this.#hasProposed = true;
     propose({ kind: "clear", filter: this.#filter, from, below }, (removed) => {
-      this.#isDense = removed !== "unavailable" && removed * denseShare >= examined;
+      this.#isDense = removed !== "unavailable" && removed * denseShare >= below - from;
       this.#onCleared(removed);
     });
     return below;
