@@ -1,7 +1,7 @@
 // Collects the messages of a range that are removed together, and groups them by subject. The index
 // then updates each subject once, and a filter is compared with each subject once.
 
-import type { SubjectMatcher } from "./message-source.ts";
+import type { SubjectFilter } from "../subject-filter.ts";
 
 /** The most messages that one batch examines. */
 export const maxBatchMessages = 8192;
@@ -53,7 +53,7 @@ export class RemovalBatch {
   readonly #costs: Int32Array = new Int32Array(maxBatchMessages);
   readonly #lengths: Int32Array = new Int32Array(maxBatchMessages);
   readonly #run: SubjectRun = new SubjectRun();
-  #matcher: SubjectMatcher | null = null;
+  #matcher: SubjectFilter | null = null;
   #from = 0;
   #examined = 0;
   #collisions = 0;
@@ -61,7 +61,7 @@ export class RemovalBatch {
   #bytesEnd = 0;
 
   /** All stores share one batch, which is valid until the next call. Null matches all subjects. */
-  static begin(from: number, matcher: SubjectMatcher | null): RemovalBatch {
+  static begin(from: number, matcher: SubjectFilter | null): RemovalBatch {
     shared ??= new RemovalBatch();
     shared.#reset(from, matcher);
     return shared;
@@ -135,7 +135,7 @@ export class RemovalBatch {
     }
   }
 
-  #reset(from: number, matcher: SubjectMatcher | null): void {
+  #reset(from: number, matcher: SubjectFilter | null): void {
     for (let at = 0; at < this.#subjectsEnd; at += subjectWords) {
       this.#table[this.#subjects[at + word.position] ?? 0] = 0;
     }
