@@ -6,10 +6,11 @@ import { atOnce, type Gradual } from "../base/gradual.ts";
 import { goJson } from "./go-json.ts";
 
 /**
- * Consecutive items of a list are serialized together, because a piece has a fixed cost. A batch
- * has about `batchLength` characters, judging by the previous one, and at most `maxBatchItems`.
+ * Consecutive small items of a list are serialized together, because a piece has a fixed cost. A
+ * batch has about `batchLength` characters, judging by the previous one, and at most
+ * `maxBatchItems`.
  */
-const batchLength = 8192;
+const batchLength = 1024;
 const maxBatchItems = 64;
 
 /** What `GradualList.reader` returns after the last item. */
@@ -229,7 +230,10 @@ class JsonWriter {
       return "";
     }
     list.batch = [];
-    const text = this.#members(list, batch);
+    const text =
+      batch.length === 1
+        ? this.#separator(list) + this.#plain(batch[0], list.depth + 1)
+        : this.#members(list, batch);
     const fitting = Math.floor((batch.length * batchLength) / text.length);
     list.batchItems = Math.max(1, Math.min(fitting, 2 * list.batchItems, maxBatchItems));
     return text;
