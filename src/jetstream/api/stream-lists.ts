@@ -65,7 +65,7 @@ export interface Page<T> extends Omit<StreamPage, "streams"> {
  * the limit.
  */
 export function pageOf<T extends { readonly offlineReason: string }>(
-  all: Iterable<T>,
+  all: readonly T[],
   limit: number,
   nameOf: (item: T) => string,
 ): Page<T> {

@@ -106,10 +106,7 @@ export class LocalCatalog implements StreamCatalog {
     limit: number,
     onPage: (page: StreamPage) => void,
   ): void {
-    const all = names
-      .values()
-      .map((name) => account.stream(name))
-      .filter((stream) => stream !== null);
+    const all = names.map((name) => account.stream(name)).filter((stream) => stream !== null);
     const { online, missing, offline } = pageOf(all, limit, ({ access }) => access.name);
     onPage({
       // The reply is built over several turns, during which a stream may be deleted.
