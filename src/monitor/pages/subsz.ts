@@ -1,6 +1,6 @@
 // Renders /subsz: statistics of the interest graph and, on request, its subscriptions.
 
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { pushAll } from "../../base/lists.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -12,6 +12,8 @@ import type { ServerView } from "../server-view.ts";
 import { subscriptionBody } from "./connz.ts";
 import type { PageResult } from "./page-result.ts";
 import { sliceWindow, type Window, windowOf } from "./window.ts";
+
+const scanBatchSize = 100;
 
 export interface SubszOptions {
   readonly subscriptions: boolean;
@@ -44,9 +46,16 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
       )
     : { total: 0, list: [] };
   const list = sliceWindow(found.list, window);
-  const listed = new GradualList(list, (one) =>
-    subscriptionBody(one, one.account, one.connectionId, view.accountTraffic(one.account)?.nameTag),
-  );
+  const tags = new Map<string, string>();
+  const tagOf = (name: string): string => view.accountTraffic(name)?.nameTag ?? name;
+  const bodyOf = (one: InterestStats): object =>
+    subscriptionBody(
+      one,
+      one.account,
+      one.connectionId,
+      tags.getOrInsertComputed(one.account, tagOf),
+    );
+  const listed = new GradualList(list, bodyOf, scanBatchSize);
   return {
     server_id: view.identity().id,
     now,
@@ -81,11 +90,9 @@ function* subscriptionsFound(
       total = list.length;
     } else {
       total += view.accountTraffic(account)?.subscriptions ?? 0;
-      for (const one of list.length < wanted
-        ? view.interestIn(account, wanted - list.length)
-        : []) {
-        list.push(one);
-        yield;
+      if (list.length < wanted) {
+        const interest = view.interestIn(account, wanted - list.length);
+        yield* forEachInBatches(interest, scanBatchSize, (one) => list.push(one));
       }
     }
     yield;
