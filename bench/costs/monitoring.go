@@ -203,6 +203,8 @@ var accountScene = scene{"accounts-r1", 100, func(r *rig, count int) {
 }, []probe{
 	{"accstatz", 80, 0, ask("/accstatz", func(response string, count int) bool { return strings.Count(response, `"acc"`) == count+2 })},
 	{"jsz", 40, 0, ask("/jsz?accounts=1&streams=1", lists(`"stream_detail"`, 1024))},
+	{"account-connz", 500, 0, ask("$SYS.REQ.ACCOUNT.t7.CONNZ", lists(`"cid"`, 1))},
+	{"account-subsz", 500, 0, ask("$SYS.REQ.ACCOUNT.t7.SUBSZ", has(`"subscriptions_list"`))},
 	{"small-requests", 120, 0, []inquiry{
 		healthz, varz, ping, {"/accountz", has(`"t7"`)}, {"/subsz", has(`"num_cache"`)}, {"/jsz?acc=t7", counts("streams")},
 		{"$SYS.REQ.ACCOUNT.t7.JSZ", has(`"t7"`)}, {"$SYS.REQ.ACCOUNT.t7.CONNZ", lists(`"cid"`, 1)}, {"$SYS.REQ.ACCOUNT.t7.SUBSZ", has(`"num_cache"`)},

@@ -204,8 +204,8 @@ export interface ServerView extends SystemView {
   account(name: string): AccountDetail | undefined;
   /** All clients, or those with these connection ids. */
   openConnections(cids?: readonly number[]): Iterable<ConnectionRecord>;
-  /** The clients of one account. Null stands for a batch of other clients. */
-  openConnectionsIn(account: string): Iterable<ConnectionRecord | null>;
+  /** The clients of one account. May be iterated over several turns. */
+  openConnectionsIn(account: string): Iterable<ConnectionRecord>;
   /** Oldest first. */
   routes(): readonly RouteRecord[];
   /** Changes whenever a server gains its first route or loses its last. */

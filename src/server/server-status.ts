@@ -72,8 +72,6 @@ import type { ServerParts } from "./service.ts";
 /** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 256;
 const firstPage: SubscriptionPage = { after: null, listed: 0, max: listBatchSize };
-/** Number of clients of other accounts that a scan skips at a time. */
-const skipBatchSize = 100;
 
 /** `last` is null if no page follows. */
 type ReadPage<Item> = (
@@ -432,14 +430,9 @@ export class ServerStatus implements ServerView {
     }
   }
 
-  *openConnectionsIn(name: string): Iterable<ConnectionRecord | null> {
-    let skipped = 0;
-    for (const { session } of this.#from.broker.connections.clients) {
-      if (session.account.name === name) {
-        yield session.record();
-      } else if (++skipped % skipBatchSize === 0) {
-        yield null;
-      }
+  *openConnectionsIn(name: string): Iterable<ConnectionRecord> {
+    for (const { session } of this.#from.broker.connections.clientsIn(name)) {
+      yield session.record();
     }
   }
 

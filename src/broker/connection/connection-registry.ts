@@ -39,6 +39,8 @@ export class ConnectionRegistry {
   readonly #open: Set<OpenConnection> = new Set();
   readonly #bySlot: (OpenConnection | undefined)[] = [];
   readonly #clients: Map<number, OpenClient> = new Map();
+  /** By account name. An account without clients has no entry. */
+  readonly #byAccount: Map<string, Set<OpenClient>> = new Map();
   /** The clients that remain only until a rate limit has admitted their backlog. */
   readonly #disconnected: Set<number> = new Set();
   readonly #links: Set<OpenConnection> = new Set();
@@ -65,6 +67,7 @@ export class ConnectionRegistry {
     this.#bySlot[slot] = opened;
     if (isClient(opened)) {
       this.#clients.set(cid, opened);
+      this.#addToAccount(opened);
       this.#totalClients += 1;
     } else {
       this.#links.add(opened);
@@ -75,6 +78,9 @@ export class ConnectionRegistry {
     const { cid, slot } = opened.connection;
     this.#open.delete(opened);
     this.#clients.delete(cid);
+    if (isClient(opened)) {
+      this.#removeFromAccount(opened, opened.session.account.name);
+    }
     this.#disconnected.delete(cid);
     this.#links.delete(opened);
     this.#bySlot[slot] = undefined;
@@ -140,6 +146,39 @@ export class ConnectionRegistry {
   /** Oldest first. */
   get clients(): Iterable<OpenClient> {
     return this.#clients.values();
+  }
+
+  /**
+   * The clients that the account has when the iteration begins, in the order in which they joined
+   * it. May be iterated over several turns, and skips the clients that have left meanwhile.
+   */
+  *clientsIn(account: string): Iterable<OpenClient> {
+    const clients = this.#byAccount.get(account);
+    for (const opened of [...(clients ?? [])]) {
+      if (clients?.has(opened)) {
+        yield opened;
+      }
+    }
+  }
+
+  /** Must be called directly after a client's session has changed its account. */
+  onAccountChanged(cid: number, formerAccount: string): void {
+    const opened = this.#clients.get(cid);
+    if (opened !== undefined && opened.session.account.name !== formerAccount) {
+      this.#removeFromAccount(opened, formerAccount);
+      this.#addToAccount(opened);
+    }
+  }
+
+  #addToAccount(opened: OpenClient): void {
+    this.#byAccount.getOrInsertComputed(opened.session.account.name, () => new Set()).add(opened);
+  }
+
+  #removeFromAccount(opened: OpenClient, account: string): void {
+    const clients = this.#byAccount.get(account);
+    if (clients?.delete(opened) && clients.size === 0) {
+      this.#byAccount.delete(account);
+    }
   }
 
   setDisconnected(cid: number): void {

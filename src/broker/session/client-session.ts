@@ -335,10 +335,12 @@ export class ClientSession implements Client, AdmittedSession {
     if (account === null) {
       return false;
     }
-    if (account !== this.#account) {
-      this.#account.removeConnection();
+    const formerAccount = this.#account;
+    if (account !== formerAccount) {
+      formerAccount.removeConnection();
       account.addConnection();
       this.#account = account;
+      this.#deps.onAccountChanged(this.connection.cid, formerAccount);
     }
     const former = this.#permissionSet;
     this.#permissionSet = acquirePermissions(this.#deps, this.#account, identity);

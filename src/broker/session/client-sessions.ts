@@ -233,6 +233,7 @@ export class ClientSessions {
       inspect: (account, permissions, publish) =>
         inspectPublish(permissions, publish, account, this.inspector),
       onHeaderPublish: (account, subject, op) => this.onHeaderPublish?.(account, subject, op),
+      onAccountChanged: (cid, former) => broker.connections.onAccountChanged(cid, former.name),
       onConnected: (session) => {
         const record = session.record();
         for (const listener of this.#listeners) {

@@ -115,6 +115,7 @@ export interface SessionDeps {
    * that asks for more.
    */
   onHeaderPublish(account: Account, subject: string, op: PendingOp): void;
+  onAccountChanged(cid: number, former: Account): void;
   onConnected(session: Client): void;
   onAuthenticationFailed(session: Client, reason: string, refusal?: AuthRefusal): void;
 }

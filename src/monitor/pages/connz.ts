@@ -101,7 +101,7 @@ export function eachConnection(
     : [options.connectionId],
 ): Gradual<void> {
   return forEachInBatches(ofState(view, options, cids), scanBatchSize, (connection) => {
-    if (connection !== null && isWanted(view, options, connection)) {
+    if (isWanted(view, options, connection)) {
       visit(connection);
     }
   });
@@ -161,7 +161,7 @@ function* ofState(
   view: ServerView,
   { state, account }: ConnzOptions,
   cids?: readonly number[],
-): Iterable<Listed | null> {
+): Iterable<Listed> {
   if (state !== "closed") {
     const isOfAccount = account !== "" && cids === undefined;
     yield* isOfAccount ? view.openConnectionsIn(account) : view.openConnections(cids);

@@ -432,9 +432,11 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
       this.end(reasonCode.serverUnavailable);
       return;
     }
-    this.account.removeConnection();
+    const formerAccount = this.account;
+    formerAccount.removeConnection();
     account.addConnection();
     this.account = account;
+    this.deps.sessions.onAccountChanged(this.connection.cid, formerAccount);
     this.renew(true);
     this.isAnnounced = true;
     this.deps.sessions.onConnected(this);

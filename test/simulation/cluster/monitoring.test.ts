@@ -1,8 +1,9 @@
 // Tests the parts of monitoring that only exist with several servers or with JWT accounts.
 
 import { expect, test } from "bun:test";
+import { connectPacket } from "../../support/raw-mqtt.ts";
 import { type TestAccount, TestOperator } from "../../support/tokens.ts";
-import { connect, dial } from "../../unit/config/key-effects/probe.ts";
+import { connect, dial, login } from "../../unit/config/key-effects/probe.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const http = "http: 8222\n";
@@ -31,6 +32,43 @@ test("endpoints show the name and tags of an account's JWT", async () => {
   expect(await page(`/subsz?subs=1&test=a&acc=${account.id}`)).toMatchObject({
     subscriptions_list: [{ account: account.id, account_tag: "shop" }],
   });
+});
+
+test("/connz lists an account's clients as they log in and close", async () => {
+  const servers = new ConfiguredServers();
+  const accounts = `accounts {
+    A { users: [{ user: a, password: a }], jetstream: enabled }
+    "Ü" { users: [{ user: b, password: b }] }
+  }`;
+  servers.start(
+    0,
+    `${http}server_name: s, jetstream { store_dir: /data }, mqtt { port: 1883, no_auth_user: a }
+    ${accounts}`,
+  );
+  const cidsIn = async (account: string): Promise<unknown> => {
+    const path = `/connz?acc=${encodeURIComponent(account)}`;
+    const { connections } = await servers.finish(servers.fetchJson(0, path));
+    return (connections as { cid: number }[]).map(({ cid }) => cid);
+  };
+  const listed = async () => [await cidsIn("$G"), await cidsIn("A"), await cidsIn("Ü")];
+  await servers.run(100);
+  const [first, second, third] = [dial(servers, 4222), dial(servers, 4222), dial(servers, 4222)];
+  await servers.run(100);
+  expect(await listed()).toEqual([[1, 2, 3], [], []]);
+  await third.follow(servers, [login("a")]);
+  await second.follow(servers, [login("b")]);
+  await first.follow(servers, [login("a")]);
+  expect(await listed()).toEqual([[], [1, 3], [2]]);
+  await first.follow(servers, [login("b")]);
+  expect(await listed()).toEqual([[], [3], [1, 2]]);
+  await third.follow(servers, ["UNKNOWN\r\n"]);
+  await first.follow(servers, ["UNKNOWN\r\n"]);
+  expect(await listed()).toEqual([[], [], [2]]);
+  const device = dial(servers, 1883);
+  await device.follow(servers, [100, connectPacket("device"), 1000]);
+  expect(await listed()).toEqual([[], [4], [2]]);
+  await device.follow(servers, ["\xe0\0", 100]);
+  expect(await listed()).toEqual([[], [], [2]]);
 });
 
 test("/connz lists a leaf node with its user, and the leaf node has no cluster name", async () => {

@@ -339,8 +339,8 @@ export class FakeView implements ServerView {
     return this.open;
   }
 
-  openConnectionsIn(account: string): Iterable<ConnectionRecord | null> {
-    return this.open.map((connection) => (connection.account === account ? connection : null));
+  openConnectionsIn(account: string): Iterable<ConnectionRecord> {
+    return this.open.filter((connection) => connection.account === account);
   }
 
   closedConnections(): readonly ClosedConnectionRecord[] {
