@@ -64,7 +64,14 @@ import {
 import { CLOSE_BATCH_SIZE, MAX_CONTROL_LINE, rowsBase } from "./memory/layout";
 import { translate } from "./mqtt/read-publishes";
 import { cursor, op } from "./protocol/op";
-import { Account, freeAccount, linkCountersOf, newAccount, totals } from "./subject/account";
+import {
+  Account,
+  firstAccount,
+  freeAccount,
+  linkCountersOf,
+  newAccount,
+  totals,
+} from "./subject/account";
 import { skipInWalks } from "./subject/initial-interest";
 import { removeSubscription } from "./subject/interest";
 import { dropChangesOf } from "./subject/interest-feed";
@@ -396,7 +403,12 @@ export function slotCounter(index: u32, which: u32): f64 {
   if (which == 4) {
     return <f64>slot.subscriptions;
   }
-  return <f64>load<u64>(changetype<usize>(slot) + offsetof<Slot>("inMessages") + (which << 3));
+  return <f64>load<u64>(slotTrafficAt(index) + (which << 3));
+}
+
+/** Returns the address of the slot's counters 0 to 3, which have 64 bits each. */
+export function slotTrafficAt(index: u32): usize {
+  return changetype<usize>(slotAt(index)) + offsetof<Slot>("inMessages");
 }
 
 /** Like `slotCounter`. Account 0 is the total of all closed accounts. */
@@ -406,6 +418,17 @@ export function accountCounter(account: usize, which: u32): f64 {
     return <f64>record.subscriptions;
   }
   return <f64>load<u64>(changetype<usize>(record) + offsetof<Account>("inMessages") + (which << 3));
+}
+
+/** Sums one of the counters 0 to 3 over all accounts, including closed ones. */
+export function totalCounter(which: u32): f64 {
+  let sum = accountCounter(0, which);
+  let account = firstAccount();
+  while (account != null) {
+    sum += accountCounter(changetype<usize>(account), which);
+    account = account.nextOpen;
+  }
+  return sum;
 }
 
 /** `which` is 0 to 3, as in `accountCounter`. */

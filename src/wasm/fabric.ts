@@ -363,6 +363,8 @@ export interface Fabric {
    */
   silenceSlot(slot: SlotIndex): void;
   slotCounters(slot: SlotIndex): SlotCounters;
+  /** The sums of the counters of these slots. */
+  trafficOf(slots: readonly SlotIndex[]): TrafficCounters;
   totals(): AccountCounters;
   /**
    * The queue members of an avoided slot get a message only if no other member takes it. Plain

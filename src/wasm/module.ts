@@ -52,6 +52,8 @@ export interface FabricExports {
   silenceSlot(slot: number): void;
   closeSlot(slot: number): number;
   slotCounter(slot: number, which: number): number;
+  slotTrafficAt(slot: number): number;
+  totalCounter(which: number): number;
   accountCounter(account: number, which: number): number;
   linkCounter(account: number, kind: number, which: number): number;
   awaitPong(slot: number, isAwaited: number): void;

@@ -78,6 +78,7 @@ export class WasmFabric implements Fabric {
   /** For writing to sockets, and for nothing else. */
   readonly #all: Uint8Array;
   readonly #bytes: Uint8Array;
+  readonly #words: Int32Array;
   readonly #stage: Stage;
   readonly #ingress: Ingress;
   readonly #reader: SubscriptionReader;
@@ -115,6 +116,7 @@ export class WasmFabric implements Fabric {
     this.#bytes = bytes;
     this.#stage = stage;
     this.#ingress = new Ingress(exports, bytes);
+    this.#words = words;
     this.#reader = new SubscriptionReader(exports, bytes, words, stage);
     this.#replies = new StoredReplies(exports, stage, bytes);
     this.#inside = new InternalMessages(exports, stage, this.guard);
@@ -212,18 +214,31 @@ export class WasmFabric implements Fabric {
   }
 
   totals(): AccountCounters {
-    const closed = this.#accountCountersAt(0);
-    let { inMessages, inBytes, outMessages, outBytes } = closed;
-    for (const handle of this.#accounts) {
-      if (handle !== 0) {
-        const counters = this.#accountCountersAt(handle);
-        inMessages += counters.inMessages;
-        inBytes += counters.inBytes;
-        outMessages += counters.outMessages;
-        outBytes += counters.outBytes;
-      }
+    const exports = this.#exports;
+    return {
+      inMessages: exports.totalCounter(0),
+      inBytes: exports.totalCounter(1),
+      outMessages: exports.totalCounter(2),
+      outBytes: exports.totalCounter(3),
+      subscriptions: exports.accountCounter(0, 4),
+    };
+  }
+
+  trafficOf(slots: readonly SlotIndex[]): TrafficCounters {
+    let [inMessages, inBytes, outMessages, outBytes] = [0, 0, 0, 0];
+    for (const slot of slots) {
+      const first = unsigned(this.#exports.slotTrafficAt(slot)) / 4;
+      inMessages += this.#counterAt(first);
+      inBytes += this.#counterAt(first + 2);
+      outMessages += this.#counterAt(first + 4);
+      outBytes += this.#counterAt(first + 6);
     }
-    return { inMessages, inBytes, outMessages, outBytes, subscriptions: closed.subscriptions };
+    return { inMessages, inBytes, outMessages, outBytes };
+  }
+
+  /** Reads the 64-bit counter that begins at this word. */
+  #counterAt(word: number): number {
+    return unsigned(this.#words[word] ?? 0) + (this.#words[word + 1] ?? 0) * 2 ** 32;
   }
 
   openSlot(options: SlotOptions): SlotIndex {

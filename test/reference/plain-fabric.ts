@@ -217,6 +217,17 @@ export class PlainFabric implements Fabric {
     return { ...(this.#state.account(account).linkCounters[kind] ?? new Counters()) };
   }
 
+  trafficOf(slots: readonly SlotIndex[]): TrafficCounters {
+    const sum = (name: keyof TrafficCounters): number =>
+      slots.reduce((total, slot) => total + this.#state.slot(slot).counters[name], 0);
+    return {
+      inMessages: sum("inMessages"),
+      inBytes: sum("inBytes"),
+      outMessages: sum("outMessages"),
+      outBytes: sum("outBytes"),
+    };
+  }
+
   totals(): AccountCounters {
     return { ...this.#state.totals, subscriptions: this.#state.interest.count };
   }

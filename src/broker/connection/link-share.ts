@@ -4,6 +4,7 @@
 
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric, TrafficCounters } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Link } from "../session/session.ts";
 import type { MessageCount } from "./connection-record.ts";
 import type { OpenConnection } from "./connection-registry.ts";
@@ -56,13 +57,13 @@ export class LinkShares {
   }
 
   of(open: Iterable<OpenConnection>): LinkShare {
-    let traffic: Pick<LinkShare, "received" | "sent"> = this.#closed;
+    const slots: SlotIndex[] = [];
     for (const { session, connection } of open) {
       if ("remoteName" in session) {
-        traffic = withTraffic(traffic, this.#fabric.slotCounters(connection.slot));
+        slots.push(connection.slot);
       }
     }
-    const { received, sent } = traffic;
+    const { received, sent } = withTraffic(this.#closed, this.#fabric.trafficOf(slots));
     return { received, sent, slow: this.#slow, stale: this.#stale };
   }
 }

@@ -423,6 +423,23 @@ describeFabrics("counters", (implementation) => {
     expect(here.fabric.totals()).toEqual(expected);
   });
 
+  test("are summed over the given slots, and over open and closed accounts", () => {
+    const here = stage();
+    const [account, closing] = [here.fabric.openAccount(), here.fabric.openAccount()];
+    const [one, other] = [here.client(), here.client({ account })];
+    const third = here.client({ account: closing });
+    one.send("SUB a 1\r\nPUB a 2\r\nab\r\nPUB b 3\r\nabc\r\n");
+    other.send("SUB a 1\r\nPUB a 5\r\nabcde\r\n");
+    third.send("PUB a 1\r\na\r\n");
+    const traffic = { inMessages: 3, inBytes: 10, outMessages: 2, outBytes: 7 };
+    expect(here.fabric.trafficOf([one.slot, other.slot])).toEqual(traffic);
+    const totals = { ...traffic, inMessages: 4, inBytes: 11, subscriptions: 2 };
+    expect(here.fabric.totals()).toEqual(totals);
+    here.fabric.closeSlot(third.slot);
+    here.fabric.closeAccount(closing);
+    expect(here.fabric.totals()).toEqual(totals);
+  });
+
   test("count denied publishes as received", () => {
     const here = stage();
     const client = here.client({ permissions: here.permissions({ publishAllow: [] }) });
