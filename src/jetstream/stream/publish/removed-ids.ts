@@ -60,7 +60,8 @@ export class RemovedIds {
   readonly #duplicates: DuplicateWindow;
   readonly #timers: Timers;
   readonly #open: OpenIds;
-  readonly #onTurnEnd: () => void = () => this.#write();
+  /** A stale journal takes no changes, so a removal cannot wait for the scheduled rewrite. */
+  readonly #flush: () => void = () => (this.#isStale ? this.#settle() : this.#write());
   #journal: StateJournal | null;
   /** The IDs of the messages removed in this turn. */
   #change: DataView<ArrayBuffer> = idsView(0);
@@ -170,7 +171,7 @@ export class RemovedIds {
       return;
     }
     if (this.#count === 0) {
-      this.#timers.endOfTurn(this.#onTurnEnd);
+      this.#timers.endOfTurn(this.#flush);
     }
     const at = 1 + this.#count * writtenIdBytes;
     if (at + writtenIdBytes > this.#change.byteLength) {
@@ -182,11 +183,14 @@ export class RemovedIds {
     this.#count++;
   }
 
-  /** After a bulk removal, schedules a write of all ids that the journal lacks. */
+  /**
+   * After a bulk removal, appends all ids that the journal lacks. They must be in the same commit
+   * as the removal, which drops the segments from which they could be recovered.
+   */
   removedMany(): void {
-    if (this.recordsEach && !this.#isBehind) {
+    if (this.recordsEach) {
       this.#isBehind = true;
-      this.#timers.endOfTurn(this.#onTurnEnd);
+      this.#flush();
     }
   }
 

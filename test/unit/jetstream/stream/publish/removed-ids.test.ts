@@ -1,6 +1,8 @@
 // Tests that message ids survive a restart, even if their messages were removed.
 
 import { expect, test } from "bun:test";
+import { DuplicateWindow } from "../../../../../src/jetstream/stream/publish/duplicate-window.ts";
+import { RemovedIds } from "../../../../../src/jetstream/stream/publish/removed-ids.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import { endFollowing } from "../../../../support/jetstream/replica-gate.ts";
 import { AccountRig } from "../stream-rig.ts";
@@ -86,4 +88,28 @@ test("a stream without ids opens no journal for them", () => {
   stream.purge({ filter: "", sequence: 0, keep: 0 }, () => {});
   rig.time.advance(5000);
   expect(opened).toEqual([false]);
+});
+
+/** `journaled` returns the first sequence whose id a restart would find in the journal. */
+function journalRig(): { rig: AccountRig; ids: RemovedIds; journaled: () => number } {
+  const rig = new AccountRig();
+  const window = new DuplicateWindow();
+  window.add("a", 7, 1000);
+  const { openIds = expect.unreachable(), timers } = rig.deps({});
+  const journaled = (): number => new RemovedIds(window, timers, openIds).takeRecovered().sequence;
+  return { rig, ids: new RemovedIds(window, timers, openIds), journaled };
+}
+
+test("the ids of a bulk removal are appended before the turn's commit", () => {
+  const { ids, journaled } = journalRig();
+  ids.removedMany();
+  expect(journaled()).toBe(7);
+});
+
+test("a removal does not wait for the rewrite that a recovery has scheduled", () => {
+  const { rig, ids, journaled } = journalRig();
+  ids.rewrite();
+  ids.removed(7);
+  rig.time.turn();
+  expect(journaled()).toBe(7);
 });
