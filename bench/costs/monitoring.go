@@ -4,7 +4,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -98,15 +97,7 @@ func monitored(tenants int, each string) string {
 
 func (r *rig) startMonitoredJetStream(size, tenants int) {
 	settings := monitored(tenants, "jetstream: enabled")
-	r.launch(size, func(_ int, s *launcher.Server) error { return r.servers.Launch(s, *options[r.side], settings) })
-	r.assignRoles()
-	until("JetStream", func() bool {
-		short, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		_, err := r.js.CreateStream(short, config{Name: "READY", Replicas: size})
-		return err == nil
-	})
-	check(r.js.DeleteStream(ctx, "READY"))
+	r.launchJetStream(size, "", settings)
 }
 
 // manyQueues creates work queues with a consumer and a message each.

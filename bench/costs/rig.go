@@ -121,7 +121,15 @@ func (r *rig) startJetStream(size int, more string) {
 		r.assignRoles()
 		return
 	}
-	r.launch(size, func(_ int, s *launcher.Server) error { return r.servers.Launch(s, *options[r.side]+"\n"+more, "") })
+	r.launchJetStream(size, more, "")
+}
+
+// launchJetStream starts new servers with further settings for the jetstream block and the top
+// level, and waits until they can create a stream.
+func (r *rig) launchJetStream(size int, inBlock, atTop string) {
+	r.launch(size, func(_ int, s *launcher.Server) error {
+		return r.servers.Launch(s, *options[r.side]+"\n"+inBlock, atTop)
+	})
 	r.assignRoles()
 	until("JetStream", func() bool {
 		short, cancel := context.WithTimeout(ctx, time.Second)
