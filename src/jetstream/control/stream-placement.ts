@@ -158,7 +158,13 @@ export class StreamPlacement {
     const clusters = isGathering ? near.slice(0, 1) : near;
     const staying = this.#withFormer([], this.#deps.formerPlacement?.(account, config.name));
     const request = { staying, excluded: [], acceptsOffline: !isGathering };
-    const initialMembers = this.#choose(group, config, request, clusters);
+    let initialMembers = this.#choose(group, config, request, clusters);
+    if (!initialMembers.ok && staying.length > 0) {
+      // Like an imported file stream, a memory stream starts on its remaining servers if none can
+      // replace a lost one. `replenish` adds the other replicas.
+      const replicas = Math.min(staying.length, config.replicas);
+      initialMembers = this.#choose(group, { ...config, replicas }, request, clusters);
+    }
     if (!initialMembers.ok) {
       return apiErrors.clusterNoPeers(initialMembers.refusal);
     }

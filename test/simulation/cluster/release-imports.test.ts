@@ -6,15 +6,17 @@ import { importConfig, startImport, writeStore } from "../../support/imported-se
 import { importing } from "../../support/release-stores/a1602891-files.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
-test("an import of commit a1602891 creates its memory stream, and refuses the lost server", async () => {
+/** The third server was declared lost. Returns the cluster and a function that calls its API. */
+async function resumeImport(
+  started: readonly number[],
+): Promise<{ servers: ConfiguredServers; api: (subject: string) => Promise<unknown> }> {
   const files = new Map<string, Uint8Array>();
   const archive = new Bun.Archive(Buffer.from(importing.archive, "base64"));
   for (const [name, file] of await archive.files()) {
     files.set(name, await file.bytes());
   }
   const servers = new ConfiguredServers();
-  // The third server is an empty replacement, which the memory stream needs for its third replica.
-  for (const at of [0, 1, 2]) {
+  for (const at of started) {
     writeStore(servers, at, files);
     servers.start(at, importConfig);
   }
@@ -22,6 +24,25 @@ test("an import of commit a1602891 creates its memory stream, and refuses the lo
   await servers.run(5000);
   const api = async (subject: string): Promise<unknown> =>
     JSON.parse((await servers.finish(client.request(`$JS.API.${subject}`)))?.body ?? "null");
+  return { servers, api };
+}
+
+test("an R3 memory stream is imported with two replicas, and gets the third from a later server", async () => {
+  const { servers, api } = await resumeImport([0, 1]);
+  const withFollowers = (count: number): object => ({
+    config: { storage: "memory", num_replicas: 3 },
+    cluster: { replicas: Array.from({ length: count }, () => ({ current: true })) },
+  });
+  expect(await api("STREAM.INFO.MEMORY")).toMatchObject(withFollowers(1));
+  expect(await api("CONSUMER.NAMES.MEMORY")).toMatchObject({ consumers: ["kept"] });
+  servers.start(2, importConfig);
+  await servers.run(10_000);
+  expect(await api("STREAM.INFO.MEMORY")).toMatchObject(withFollowers(2));
+});
+
+test("an import of commit a1602891 creates its memory stream, and refuses the lost server", async () => {
+  // The third server is an empty replacement.
+  const { servers, api } = await resumeImport([0, 1, 2]);
   expect(await api("STREAM.INFO.MEMORY")).toMatchObject({ config: { storage: "memory" } });
   expect(await api("CONSUMER.NAMES.MEMORY")).toMatchObject({ consumers: ["kept"] });
   expect(await api("STREAM.NAMES")).toMatchObject({ total: 15 });
