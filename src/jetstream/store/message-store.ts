@@ -357,6 +357,8 @@ export interface MessageStore {
   closeBatch?(): () => void;
   /** Writes the changes before it returns if `writesNow` is set, and otherwise soon. */
   resumeWrites?(writesNow: boolean): void;
+  /** Called before changes are written to a file. The listener must not change the store. */
+  onWriting?: () => void;
   /**
    * Called when `durable` has advanced, but never from within a call to this store. There is one
    * listener, which is set once.

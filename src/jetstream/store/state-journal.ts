@@ -20,6 +20,8 @@ export interface StateJournal {
   readonly changeBytes: number;
   /** Atomically replaces the journal's contents with a snapshot. */
   replace(snapshot: Uint8Array): void;
+  /** Writes the changes to the file before the end of the turn, without syncing them. */
+  writeNow?(): void;
   readonly written: number;
   readonly durable: number;
   /**

@@ -52,6 +52,7 @@ export class StoredView implements RetentionView {
     this.#store = store;
     this.duplicates = recovered.duplicates;
     this.gone = recovered.gone;
+    store.onWriting = (): void => this.gone?.writeNow();
     this.lastId.set(recovered.lastId);
     this.#ages = ages;
     this.#timers = timers;

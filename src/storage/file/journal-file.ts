@@ -168,12 +168,24 @@ export class JournalFile implements Committed {
     }
   }
 
+  /** The flush that the changes have scheduled still decides about their sync. */
+  writeNow(): void {
+    if (this.failure === null && this.#used > this.#kept && !this.#awaitsPreviousFile) {
+      this.#attempt(() => this.#write());
+    }
+  }
+
+  /** A new file would replace the only synced one. */
+  get #awaitsPreviousFile(): boolean {
+    return this.#isNew && this.#unsettled > 0;
+  }
+
   flush(batch?: RedoBatch): void {
     this.#isDirty = false;
     if (this.failure !== null) {
       return;
     }
-    if (this.#isNew && this.#unsettled > 0) {
+    if (this.#awaitsPreviousFile) {
       this.syncWritten();
       return;
     }

@@ -47,6 +47,7 @@ import { RecordReader } from "./record-reader.ts";
 import { WaitingSyncs } from "./waiting-syncs.ts";
 
 export class FileStore implements MessageStore {
+  onWriting: () => void = () => {};
   onDurable: () => void = () => {};
   onFailed: (reason: string) => void = () => {};
   readonly integrity: FileIntegrity;
@@ -156,7 +157,10 @@ export class FileStore implements MessageStore {
       onDropped: (segment) => this.checkpoints.onDropped(segment),
       onErasing: () => this.checkpoints.releaseFiles(),
       whenSynced: (onDone) => this.whenSynced(onDone),
-      beforeWrite: () => this.integrity.beforeWrite(),
+      beforeWrite: () => {
+        this.onWriting();
+        this.integrity.beforeWrite();
+      },
       onSynced: () => {
         this.checkpoints.onSynced();
         this.#syncs.advance();

@@ -1,6 +1,6 @@
 // Keeps the message ids of the duplicate window in a journal when their messages are removed. After
 // a restart, the other ids come from the store's checkpoint or from the messages. Changes are
-// written at the end of the turn and synced within a second.
+// written no later than the store's record of the removal, and synced within a second.
 //
 // A replica needs more, because a power cut can keep the removal of a message and lose its id.
 // Before the Raft log drops entries, the replica appends all ids that those entries added to this
@@ -184,9 +184,18 @@ export class RemovedIds {
   }
 
   /**
-   * After a bulk removal, appends all ids that the journal lacks. They must be in the same commit
-   * as the removal, which drops the segments from which they could be recovered.
+   * Call this before the store writes its removals. If the process were killed between the two
+   * writes, recovery would drop the segments from which the ids could be read. A stale journal
+   * may have the ids of lost messages, and is replaced before the store reuses their sequences.
    */
+  writeNow(): void {
+    if (this.#count > 0 || this.#isStale) {
+      this.#flush();
+    }
+    this.#journal?.writeNow?.();
+  }
+
+  /** After a bulk removal, appends all ids that the journal lacks. */
   removedMany(): void {
     if (this.recordsEach) {
       this.#isBehind = true;

@@ -6,7 +6,7 @@ import { ReplicatedStream } from "../../../../src/jetstream/replica/replicated-s
 import { FileStore } from "../../../../src/jetstream/store/file/file-store.ts";
 import { OpenAssets } from "../../../../src/storage/file/clean-end.ts";
 import { RecoveryProgress } from "../../../../src/storage/recovery-progress.ts";
-import { createStream, filesOf, lead, succeeded } from "../support/stored-files.ts";
+import { createStream, filesOf, lead, overwrite, succeeded } from "../support/stored-files.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 const idHeader = (n: number): string => `Nats-Msg-Id: id${n}\r\n`;
@@ -70,6 +70,34 @@ test("the IDs of 70,000 removed messages survive a crash and a clean restart", a
     for (const how of ["kill", "stop", "kill"] as const) {
       await restart(cluster, how);
       await expectDuplicates(cluster, [1, 3000, 69_980, 70_000]);
+    }
+  });
+});
+
+test("the IDs of purged messages survive a kill before any write of the purge", async () => {
+  const cluster = StreamCluster.standalone(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { duplicate_window: hourNanos });
+    // A recovery searches fewer removed messages than these for their IDs.
+    await pour(cluster, 1, 70_000, (n) => ["s", idHeader(n)]);
+    const allFiles = (): Map<string, Uint8Array> => filesOf(cluster, 0, /\/streams\/S\//);
+    const moments: Map<string, Uint8Array>[] = [];
+    cluster.machine(0).disk.fault = (action, path): null => {
+      if (action === "write" && /\/ids\.\d$|\.log$/.test(path)) {
+        moments.push(allFiles());
+      }
+      return null;
+    };
+    await cluster.ask(0, "$JS.API.STREAM.PURGE.S", "", succeeded);
+    cluster.machine(0).disk.fault = (): null => null;
+    expect(moments.length).toBeGreaterThan(1);
+    for (const files of moments) {
+      cluster.kill(0);
+      for (const path of new Set([...allFiles().keys(), ...files.keys()])) {
+        overwrite(cluster, 0, path, files.get(path) ?? null);
+      }
+      cluster.start(0);
+      await expectDuplicates(cluster, [1, 70_000]);
     }
   });
 });
