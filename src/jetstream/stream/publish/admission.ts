@@ -223,7 +223,7 @@ export class Admission {
     // An interest stream of a definitions file has limits retention at first.
     if (
       retention === "interest" ||
-      (draft.isTakenFromOrigin && metadata?.[extensionKeys.definitions.pendingRetention])
+      (draft.needsConsumer && metadata?.[extensionKeys.definitions.pendingRetention])
     ) {
       for (const group = draft.groups(); group.next(); ) {
         if (!this.#stream.isWanted(group.subject)) {
@@ -241,12 +241,12 @@ export class Admission {
   }
 }
 
-/** Whether the first message is a dead letter, or comes from a work queue or an interest stream. */
+/** Whether the first message is a dead letter, or one that its origin must keep for a consumer. */
 function isDeletedBySender(draft: MessageDraft): boolean {
-  const { id, isFromOrigin, isTakenFromOrigin } = draft;
+  const { id, isFromOrigin, needsConsumer } = draft;
   const { length } = deadLetterIdPrefix;
   return isFromOrigin
-    ? isTakenFromOrigin
+    ? needsConsumer
     : id.length > length && isTextAt(deadLetterIdPrefix, id.bytes, id.start, length);
 }
 

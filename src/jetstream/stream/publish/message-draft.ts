@@ -94,11 +94,8 @@ export class MessageDraft {
    * clients may not.
    */
   isFromOrigin = false;
-  /**
-   * The origin is a work queue or an interest stream, which may delete the message once it is
-   * copied.
-   */
-  isTakenFromOrigin = false;
+  /** For a message from an origin: see `SourceReader.needsConsumer`. */
+  needsConsumer = false;
   /** The headers that the server recognizes. `add` does not parse them. */
   readonly headers: NatsHeaders = new NatsHeaders();
   /** The value of Nats-Msg-Id, which is empty if there is none. */
@@ -149,7 +146,7 @@ export class MessageDraft {
     this.headerLength = 0;
     this.bodyLength = 0;
     this.isFromOrigin = false;
-    this.isTakenFromOrigin = false;
+    this.needsConsumer = false;
     this.id.point(noBytes, 0, 0);
     this.idHashes = null;
     this.ttlSeconds = 0;

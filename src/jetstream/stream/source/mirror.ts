@@ -220,7 +220,7 @@ export class Mirror implements OriginSink {
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
-    draft.isTakenFromOrigin = this.reader.isDurable;
+    draft.needsConsumer = this.reader.needsConsumer;
     draft.sequence = delivery.streamSequence + this.#position.offset;
     draft.timeMicros = delivery.timeMicros;
     draft.restNanos = delivery.restNanos;

@@ -41,6 +41,8 @@ export const lastSequenceHeader = "Nats-Last-Stream";
  * the requester's last sequence, or "0 0". It saves the requester from reading that message.
  */
 export const previousHeader = "Midge-Previous";
+/** In a response: the origin's retention policy. */
+export const retentionHeader = "Midge-Retention";
 /** The ID of the server of a mirror or source. It asks a Midge origin to pace the consumer. */
 export const readerHeader = "Midge-Reader";
 /**

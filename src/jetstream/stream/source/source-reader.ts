@@ -150,6 +150,7 @@ export class SourceReader {
   #feed: OriginFeed | null = null;
   /** Whether a durable consumer may still have the start and the position from before an edit. */
   #isStale = false;
+  #mayBeQueue = true;
   /** No feed is opened before this monotonic time. */
   #opensAt = Number.NEGATIVE_INFINITY;
   #asksForPacing = true;
@@ -243,6 +244,15 @@ export class SourceReader {
   /** Whether the origin's last response described a durable consumer. */
   get isDurable(): boolean {
     return this.#feed?.isDurable ?? false;
+  }
+
+  /**
+   * Whether a message that none of this stream's consumers matches must stay in the origin. A work
+   * queue's job must. An interest origin drops such messages itself, so they wait only until this
+   * stream has a consumer, which they would otherwise block.
+   */
+  get needsConsumer(): boolean {
+    return this.isDurable && (this.#mayBeQueue || this.#core.listenerCount === 0);
   }
 
   deleteConsumer(consumer: string): void {
@@ -521,6 +531,7 @@ export class SourceReader {
     }
     const feed = new OriginFeed(consumer, this.#asksForPacing, this.#feedDeps);
     this.#feed = feed;
+    this.#mayBeQueue = stream.mayBeQueue;
     this.#isStale = false;
     this.#lag.messages = consumer.pending;
     this.#read();

@@ -18,6 +18,7 @@ import {
   lastSequenceHeader,
   previousHeader,
   readerHeader,
+  retentionHeader,
 } from "./source-header.ts";
 
 const apiPrefix = "$JS.API";
@@ -73,6 +74,8 @@ export interface OriginStream {
   /** See `previousHeader`. Null if the origin does not report it. */
   readonly previous: MessageStamp | null;
   readonly isLinearizable: boolean;
+  /** Also true if the origin does not report its retention, as nats-server does not. */
+  readonly mayBeQueue: boolean;
 }
 
 export type OriginResponse =
@@ -169,6 +172,7 @@ export function originStream(headers: Uint8Array): OriginStream {
     identity: headerValue(headers, identityHeader) ?? "",
     previous: [sequence, timeMicros].every(Number.isSafeInteger) ? { sequence, timeMicros } : null,
     isLinearizable: headerValue(headers, readsHeader) === "linearizable",
+    mayBeQueue: (headerValue(headers, retentionHeader) ?? "workqueue") === "workqueue",
   };
 }
 

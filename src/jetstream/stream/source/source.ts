@@ -452,7 +452,7 @@ export class Source implements OriginSink, WantedSource {
   #copy(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
-    draft.isTakenFromOrigin = this.reader.isDurable;
+    draft.needsConsumer = this.reader.needsConsumer;
     const header = sourceHeader(
       this.indexName,
       delivery.streamSequence,

@@ -70,6 +70,21 @@ describe.each([1, 3])("an interest stream without a consumer (R%d)", (replicas) 
     expect(await stored(sites, "S", "FAN")).toEqual([0, 4]);
   });
 
+  test.each([
+    ["sources", { sources: [origin] }],
+    ["mirrors", { mirror: origin }],
+  ])("for one subject that %s an interest stream copies the other subjects", async (_, copy) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects: ["s.>"], retention: "interest" });
+    await sites.create("FAN", { ...copy, retention: "interest" });
+    await putConsumer(sites, "FAN", "A", { filter_subject: "s.a" });
+    await sites.write(6, "ab", 0, 3000);
+    expect(await stored(sites, "S", "FAN")).toEqual([0, 3]);
+    await disturb(sites, replicas, "S", "FAN");
+    await sites.write(6, "ab", 0, 3000);
+    expect(await stored(sites, "S", "FAN")).toEqual([0, 6]);
+  });
+
   test("still passes the messages of an origin that keeps them", async () => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects: ["s.>"] });

@@ -191,7 +191,7 @@ test("mirrors and sources receive the identity of their origin stream", () => {
   const ask = (config: string, headers = ""): number =>
     stage.errCode("$JS.API.CONSUMER.CREATE.S", `{"stream_name":"S","config":${config}}`, headers);
   const reader = '{"direct":true,"deliver_subject":"d"}';
-  const identity = "NATS/1.0\r\nNats-Stream-Identity: #30\r\n\r\n";
+  const identity = "NATS/1.0\r\nNats-Stream-Identity: #30\r\nMidge-Retention: limits\r\n\r\n";
   expect(ask(reader)).toBe(0);
   expect(stage.account.accountClient.lastHeaders).toBe(identity);
   expect(ask(reader, of("#30", 0))).toBe(0);
