@@ -280,7 +280,9 @@ export class ProposedView implements StagedView, RetentionView {
     draft.copyLastId(this.#lastId);
     this.#hasOwnLastId = true;
     this.#proposedBytes += draft.isUnwanted ? 0 : draft.cost(this.#costKind);
-    for (let index = 0; draft.hasId && index < total; index++) {
+    // A stream with sources has no duplicate window by default, and then keeps repeated IDs.
+    const keepsIds = draft.hasId && this.#target.stored.config.duplicateWindowNanos > 0n;
+    for (let index = 0; keepsIds && index < total; index++) {
       this.#lastIdSequence = sequence + index;
       draft.hashId(index, this.#id);
       this.#ids.addHashed(this.#id, this.#lastIdSequence, this.#lastIdSequence);
