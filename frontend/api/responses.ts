@@ -227,18 +227,14 @@ export interface ConsumerInfo {
   readonly num_pending: number;
   /** The server is still counting, and `num_pending` is an upper bound. */
   readonly counting?: boolean;
-  /**
-   * The messages that the stream's limits removed before the consumer had finished them. Releases
-   * before 1.11.0 do not count them.
-   */
-  readonly missed?: number;
+  /** The messages that the stream's limits removed before the consumer had finished them. */
+  readonly missed: number;
   readonly push_bound?: boolean;
-  /** Releases before 1.3.0 report these two only in the metadata. */
   readonly key_order?: Readonly<Record<string, unknown>>;
   readonly dead_letters?: { readonly problem?: string };
   /**
-   * One page of the blocked keys, and the sequence at which the next begins. Earlier releases omit
-   * it.
+   * One page of the blocked keys, and the sequence at which the next begins. It is omitted in
+   * lists, and by a server that does not run the consumer.
    */
   readonly blocked?: { readonly keys: readonly BlockedKey[]; readonly next: number | null };
   readonly unacknowledged?: readonly {

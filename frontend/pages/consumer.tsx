@@ -78,7 +78,7 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
         Pending: `${countOrBound(consumer.num_pending, consumer.counting)}${consumer.paused === true ? `, paused until ${dateTime(String(config["pause_until"]))}` : ""}`,
         Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
         ...(blocked === 0 ? {} : { Blocked: <em class="bad">{plural(blocked, "key")}</em> }),
-        ...(missed === undefined ? {} : { Missed: <Missed messages={missed} /> }),
+        Missed: <Missed messages={missed} />,
         Redelivered: count(consumer.num_redelivered),
         Delivered: `up to ${delivered.stream_seq}${delivered.last_active ? `, last ${ago(delivered.last_active)}` : ""}`,
         Acknowledged: `up to ${consumer.ack_floor.stream_seq}`,

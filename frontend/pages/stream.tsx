@@ -47,7 +47,7 @@ function nameColumn(account: string, stream: string): Column<ConsumerInfo> {
   return {
     title: "Consumer",
     render: (consumer) => {
-      const { name, offline, paused = false, missed = 0 } = consumer;
+      const { name, offline, paused = false, missed } = consumer;
       const blocked = blockedKeyCount(consumer);
       return (
         <>
