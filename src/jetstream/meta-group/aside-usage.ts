@@ -1,4 +1,4 @@
-// Measures the data in `aside/`, whichever process has put it there. Only an operator deletes it.
+// Measures the data in `aside/`, whichever process has put it there.
 
 import { backoffMillis } from "../../base/backoff.ts";
 import { runWithin } from "../../base/gradual.ts";

@@ -73,6 +73,8 @@ export class MetaState {
    * The groups of streams that have changed. PlacedReplicas clears the set when it has seen them.
    */
   readonly changed: Set<string> = new Set();
+  /** Like `changed`, for the deletions that were applied from the log. */
+  readonly deleted: Set<string> = new Set();
   readonly loads: ServerLoads = new ServerLoads();
   /** Group names, keyed by account and stream name. */
   readonly #named: Map<string, string> = new Map();
@@ -263,6 +265,7 @@ export class MetaState {
     }
     this.loads.replace(known, undefined);
     this.streams.delete(group);
+    this.deleted.add(group);
     this.changed.add(group);
     if (known !== undefined) {
       this.#named.delete(nameOf(known.stream));

@@ -249,6 +249,11 @@ export class PlacedReplicas {
         this.#erased.delete(replica);
       }
     }
+    // A stream that has moved away has no replica to erase, but may have left diverged data.
+    for (const group of state.deleted) {
+      meta.divergedData.erase(group, null);
+    }
+    state.deleted.clear();
     const erasing = state.erasingAt(replicator.peer);
     if (erasing.length === 0 || !meta.settle()) {
       return;
@@ -274,7 +279,9 @@ export class PlacedReplicas {
       this.#deps.scheduleReconcile();
     };
     const isDeleted = meta.state?.streams.has(group) === false;
-    const eraseData = (): void => host.erase(replica, onErased, isDeleted);
+    const eraseDiverged = (): void => meta.divergedData.erase(group, replica, onErased);
+    const eraseData = (): void =>
+      host.erase(replica, isDeleted ? eraseDiverged : onErased, isDeleted);
     this.#erased.set(replica, false);
     if (replicator.replicaOf(group) === replica) {
       this.#leave(group, eraseData);

@@ -93,7 +93,7 @@ export function* checkAsideData({ directory, bytes }: AsideSize): Iterable<Findi
       severity: bytes < minWarnedAsideBytes ? "note" : "warning",
       subject: "disk",
       problem: `${friendlyBytes(bytes)} of data that the cluster no longer uses are set aside in ${directory}`,
-      advice: `the server never deletes it; unless you need those messages, delete ${directory}, which is safe while the server runs`,
+      advice: `it does not expire; unless you need those messages, delete ${directory}, which is safe while the server runs`,
     };
   }
 }

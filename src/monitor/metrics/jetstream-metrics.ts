@@ -165,7 +165,7 @@ function* storageMetrics(
   yield* exposition.table("midge_storage_", spaceColumns, [measured], () => serverLabel);
   if (context.cluster) {
     const { bytes } = context.cluster.status.asideSize();
-    const help = "Size of the set-aside data, which only an operator deletes";
+    const help = "Size of the data that was set aside for an operator";
     yield exposition.single(serverLabel, "midge_storage_set_aside_bytes", help, bytes);
   }
   yield* exposition.table("midge_scrub_", scrubColumns, [scrub], () => serverLabel);

@@ -17,7 +17,7 @@ export async function rebuild(
 ): Promise<void> {
   const { replicator, meta } = registry.deps.service();
   const group = replicator.group(name);
-  const aside = meta.divergedData.newDirectory(replica.id);
+  const aside = meta.divergedData.newDirectoryOf(replica.id, name);
   replica.state = { kind: "opening" };
   await replica.account.host.close(local, "leadership");
   if (registry.isStopped) {

@@ -173,6 +173,74 @@ test("the doctor names the data that was set aside, and a standalone server read
   expect(await world.checks(2)).toEqual([]);
 });
 
+describe("when a stream is deleted, its diverged data", () => {
+  /** s2 has set aside a replica of LOG and one of SCALED. */
+  async function diverged(): Promise<VolumeCluster> {
+    const world = await restored(async (before) => {
+      await before.publishTo(0, "LOG");
+      await before.publishTo(0, "SCALED");
+    });
+    world.start(2);
+    expect(await world.becomesHealthy()).toBe(true);
+    expect(streamsAside(world)).toEqual(["LOG", "SCALED"]);
+    return world;
+  }
+
+  function pathsAside(world: VolumeCluster): readonly string[] {
+    const { disk } = world.simulation.machine(ip(2));
+    return [...disk.files().keys()].filter((path) => /\/aside\/.*\.log$/.test(path));
+  }
+
+  function streamsAside(world: VolumeCluster): readonly string[] {
+    return [...new Set(pathsAside(world).map((path) => path.split("/").at(-3) ?? ""))].sort();
+  }
+
+  function directoryOfLog(world: VolumeCluster): string {
+    const path = pathsAside(world).find((one) => one.includes("/LOG/"));
+    return /.*\/aside\/[^/]+/.exec(path ?? "")?.[0] ?? "";
+  }
+
+  test("is deleted too, but not after a purge", async () => {
+    const world = await diverged();
+    await world.request(0, "$JS.API.STREAM.PURGE.SCALED");
+    await world.deleteStream(0, "LOG");
+    await world.run(30_000);
+    expect(streamsAside(world)).toEqual(["SCALED"]);
+  });
+
+  test("is deleted by a server that was down, also if 1.11 has named the directory", async () => {
+    const world = await diverged();
+    world.kill(2);
+    const directory = directoryOfLog(world);
+    world.simulation.machine(ip(2)).disk.rename(directory, directory.replace(/-S-R3F-[^-]+/, ""));
+    await world.run(5000);
+    await world.deleteStream(0, "LOG");
+    world.start(2);
+    await world.run(10_000);
+    expect(streamsAside(world)).toEqual(["SCALED"]);
+  });
+
+  test("is deleted by a server that the stream has left", async () => {
+    const world = await diverged();
+    await world.scale(0, 1);
+    await world.run(10_000);
+    expect([world.replicaOf(2, "SCALED"), streamsAside(world)]).toEqual([null, ["LOG", "SCALED"]]);
+    await world.deleteStream(0, "SCALED");
+    await world.run(1000);
+    expect(streamsAside(world)).toEqual(["LOG"]);
+  });
+
+  test("stays while a standalone server has it open", async () => {
+    const world = await diverged();
+    const { disk } = world.simulation.machine(ip(2));
+    using _lock = disk.lock(`${directoryOfLog(world)}/jetstream/.lock`);
+    await world.deleteStream(0, "LOG");
+    await world.run(1000);
+    expect(streamsAside(world)).toEqual(["LOG", "SCALED"]);
+    expect(world.complaints(2)).toContainEqual(expect.stringContaining("and was kept"));
+  });
+});
+
 test.each([0, 2])(
   "a replica that diverged without a trace in its log is found after a restart, while s%d leads",
   async (leader) => {
