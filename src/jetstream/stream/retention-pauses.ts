@@ -3,9 +3,12 @@
 // only in the leader's memory. If it ends early, its client learns of that and starts again.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { MessageStore } from "../store/message-store.ts";
+import { MessageView } from "../store/message-view.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 
@@ -66,7 +69,7 @@ export class RetentionPauses {
     if (this.#pauses.size === 0) {
       return false;
     }
-    if (this.#endangersOthers) {
+    if (this.#endangersOthers(sequence)) {
       this.#pauses.clear();
       this.#resume();
       return false;
@@ -84,17 +87,30 @@ export class RetentionPauses {
   }
 
   /**
-   * Whether the kept messages have used half of the space before a limit discards unfinished ones.
+   * Whether the kept messages, with this one, have used half of the space before a limit discards
+   * unfinished messages or rejects new ones.
    */
-  get #endangersOthers(): boolean {
-    const { discard, maxMessages, maxBytes } = this.#deps.stored.config;
+  #endangersOthers(sequence: number): boolean {
+    const { maxMessages, maxBytes, maxMessagesPerSubject } = this.#deps.stored.config;
     const { messages, bytes } = this.#deps.store.state;
     const count = this.#kept.size + 1;
+    const ofSubject = maxMessagesPerSubject > 0 ? this.#messagesOnSubjectOf(sequence) : 0;
     return (
-      discard === "old" &&
-      ((maxMessages > 0 && messages + count > maxMessages) ||
-        (maxBytes > 0 && bytes + (count * bytes) / Math.max(1, messages) > maxBytes))
+      (maxMessages > 0 && messages + count > maxMessages) ||
+      (maxBytes > 0 && bytes + (count * bytes) / Math.max(1, messages) > maxBytes) ||
+      (ofSubject > 0 && ofSubject + Math.min(count, ofSubject) > maxMessagesPerSubject)
     );
+  }
+
+  /** If the message cannot be read now, all messages may have its subject. */
+  #messagesOnSubjectOf(sequence: number): number {
+    const { store } = this.#deps;
+    const view = new MessageView();
+    if (attemptRead(() => store.describe(sequence, view)) !== true) {
+      return store.state.messages;
+    }
+    const subject = new TextBytes().point(view.bytes, view.subjectStart, view.subjectLength);
+    return store.index.messagesOf(subject);
   }
 
   #resume(): void {

@@ -149,17 +149,37 @@ test.each([
   60_000,
 );
 
-test(
-  "a pause does not make a limit discard an unfinished job",
-  () =>
+test.each([
+  { max_msgs: 12 },
+  { max_msgs: 12, discard: "new" },
+  { max_bytes: 500, discard: "new" },
+  { max_msgs_per_subject: 12 },
+  { max_msgs_per_subject: 5, discard: "new", discard_new_per_subject: true },
+])(
+  "a pause does not make a limit discard an unfinished job or reject a new one (%j)",
+  (limits) =>
     BackupWorld.play(1, 1, async (world) => {
-      using _pause = await pausedQueue(world, { max_msgs: 12 });
+      using _pause = await pausedQueue(world, limits);
       await world.cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.Q.W", "1", () => true);
       for (let job = 0; job < 30; job++) {
         await work(world, "Q");
         await world.put("q.a", "more");
       }
       expect((await world.messages("Q")).map(({ seq }) => seq)).toEqual([1, 32, 33, 34, 35]);
+    }),
+  60_000,
+);
+
+test(
+  "a pause continues while each subject is far below its limit",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      using _pause = await pausedQueue(world, { max_msgs_per_subject: 12 });
+      for (let job = 0; job < 30; job++) {
+        await work(world, "Q");
+        await world.put(`q.${job}`, "more");
+      }
+      expect(await countOf(world, "Q")).toBe(35);
     }),
   60_000,
 );
