@@ -146,7 +146,7 @@ export class AccountRestore implements StreamRestore {
     this.#isOpened = true;
     local.consumerSet.isRestoring = true;
     if (this.origins.length > 0) {
-      local.stream?.origins.applied(decodeOrigins(this.origins));
+      local.stream?.origins.restored(decodeOrigins(this.origins));
     } else if (this.sourcesStartMicros > 0) {
       local.stream?.origins.restoredWithoutPositions(this.sourcesStartMicros);
     }

@@ -222,7 +222,7 @@ class ArchiveBackup implements FormatReader {
 
   #takeMessage(entry: ArchiveEntry): void {
     const { sequence: at, headerLength, bodyLength, name, content } = entry;
-    const { store } = this.#restore;
+    const { config, store } = this.#restore;
     // A stream keeps its messages when `max_msg_size` is lowered, and the server adds headers to
     // some, so neither is checked here.
     if (bodyLength > this.#restore.maxPayload) {
@@ -240,5 +240,10 @@ class ArchiveBackup implements FormatReader {
       bodyStart: headerLength,
       bodyLength,
     });
+    // The message was published during the backup. The one that it replaced must not count towards
+    // the other limits, which would discard the oldest keys of a bucket.
+    if (at > this.#lastSequence && config.maxMessagesPerSubject > 0) {
+      this.#messages.removeReplaced(name, config.maxMessagesPerSubject);
+    }
   }
 }

@@ -55,11 +55,10 @@ export function replacesMessages(config: StreamConfig): boolean {
 
 /** Whether the stream is a log that loses only its oldest messages, to a limit. */
 export function isFullLog(config: StreamConfig, { state }: MessageStore): boolean {
-  const { maxMessages, maxBytes, maxAgeNanos, discard } = config;
+  const { maxMessages, maxBytes, discard } = config;
   const messageBytes = state.bytes / Math.max(1, state.messages);
   const isFull =
     (maxMessages > 0 && state.messages >= maxMessages) ||
-    (maxBytes > 0 && state.bytes + 2 * messageBytes > maxBytes) ||
-    (maxAgeNanos > 0n && !replacesMessages(config));
+    (maxBytes > 0 && state.bytes + 2 * messageBytes > maxBytes);
   return isFull && discard === "old" && state.deleted === 0;
 }

@@ -141,7 +141,10 @@ export class BackupWriter {
     this.#trailer?.capture();
   }
 
-  /** A trailer can say that the backup is inexact, but the standard format cannot. */
+  /**
+   * The standard format cannot say that the backup is inexact, or that a message was removed after
+   * it was sent. Further rounds would thus take a queue beyond its limits.
+   */
   #endRound(): void {
     const { config, store } = this.#stream.access;
     const rounds = this.#rounds;
@@ -149,12 +152,12 @@ export class BackupWriter {
     if (store !== this.#store) {
       throw new BackupError("the stream was closed during the backup");
     }
-    if (rounds.isExact || (isStandard && isFullLog(config, store))) {
+    if (rounds.isExact || (isStandard && (!replacesMessages(config) || isFullLog(config, store)))) {
       this.#hasAllMessages = true;
     } else if (!rounds.isStalled) {
       this.#next = rounds.lastSequence + 1;
       this.#beginRound();
-    } else if (isStandard && replacesMessages(config)) {
+    } else if (isStandard) {
       throw new BackupError("messages are replaced faster than the backup can be transferred");
     } else {
       this.#hasAllMessages = true;

@@ -117,6 +117,17 @@ export class RestoredMessages {
     }
   }
 
+  /** Removes the subject's oldest message if it has more than `max`. */
+  removeReplaced(subject: Uint8Array, max: number): void {
+    const replaced = this.#store.firstAbove(
+      this.#run.subject.point(subject, 0, subject.length),
+      max,
+    );
+    if (replaced > 0) {
+      this.#store.remove(replaced, false);
+    }
+  }
+
   #readHeaders(record: RestoredRecord): void {
     const headers = this.#headers;
     const message = this.#message;

@@ -93,6 +93,14 @@ export class Origins {
   }
 
   /**
+   * Called before `start` with the positions from the beginning of a backup. As after a crash, the
+   * headers of any later messages advance them.
+   */
+  restored(state: readonly unknown[]): void {
+    this.#openJournal().replace(state);
+  }
+
+  /**
    * Called before `start` if a backup has no positions. `lastMicros` is the time of the backed-up
    * stream's last message.
    */

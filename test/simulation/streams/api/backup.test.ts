@@ -381,3 +381,65 @@ test.each([
   },
   60_000,
 );
+
+/** Creates S, and stores 40 messages that take several chunks. Returns a function that adds one. */
+async function filledStream(
+  cluster: StreamCluster,
+  config: object,
+): Promise<(key: number) => Promise<string>> {
+  const put = (key: number): Promise<string> =>
+    cluster.ask(0, `s.${key}`, cluster.simulation.random.bytes(8000).toBase64(), success);
+  const whole = { name: "S", subjects: ["s.*"], ...config };
+  await cluster.ask(0, "$JS.API.STREAM.CREATE.S", whole, success);
+  for (let key = 0; key < 40; key++) {
+    await put(key);
+  }
+  return put;
+}
+
+/** Replaces S with the backup, and resolves to its state once its sources have had time to run. */
+async function restoredState(cluster: StreamCluster, backup: Backup): Promise<object> {
+  await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", success);
+  await restore(cluster, 0, backup);
+  await cluster.pause(5000);
+  return JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", success)).state;
+}
+
+test("the backup of a busy queue fits its limit, so that a restore keeps the oldest job", async () => {
+  const cluster = StreamCluster.standalone(6);
+  await cluster.play(async () => {
+    const put = await filledStream(cluster, { retention: "workqueue", max_msgs: 40 });
+    const finished = [2, 40, 3, 39];
+    const backup = await backUpWhile(cluster, async () => {
+      const seq = finished.shift();
+      if (seq !== undefined) {
+        await cluster.ask(0, "$JS.API.STREAM.MSG.DELETE.S", { seq, no_erase: true }, success);
+        await put(0);
+      }
+    });
+    expect(await restoredState(cluster, backup)).toMatchObject({ first_seq: 1 });
+  });
+}, 60_000);
+
+test("the values that were replaced during a backup displace no key of a restored bucket", async () => {
+  const cluster = StreamCluster.standalone(6);
+  await cluster.play(async () => {
+    const put = await filledStream(cluster, { max_msgs_per_subject: 1, max_msgs: 41 });
+    const keys = [1, 39, 2, 38];
+    const backup = await backUpWhile(cluster, () => Promise.all(keys.splice(0, 1).map(put)));
+    expect(await restoredState(cluster, backup)).toMatchObject({ messages: 40, num_subjects: 40 });
+  });
+}, 60_000);
+
+test("a restored bucket does not source again what it received during its backup", async () => {
+  const cluster = StreamCluster.standalone(6);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.O", { name: "O", subjects: ["s.*"] }, success);
+    const config = { subjects: [], sources: [{ name: "O" }], max_msgs_per_subject: 1 };
+    const put = await filledStream(cluster, config);
+    await cluster.pause(2000);
+    const keys = [39, 38];
+    const backup = await backUpWhile(cluster, () => Promise.all(keys.splice(0, 1).map(put)));
+    expect(await restoredState(cluster, backup)).toMatchObject({ messages: 40, last_seq: 42 });
+  });
+}, 60_000);
