@@ -3,6 +3,7 @@
 // the hub, unless its CONNECT says otherwise.
 
 import type { Account } from "../../accounts/account.ts";
+import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
 import { Permissions } from "../../accounts/permissions.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { claimOf, displayUser } from "../../auth/claim.ts";
@@ -13,12 +14,13 @@ import type { ConnectionRecord } from "../../broker/connection/connection-record
 import { jwtDetailsOf } from "../../broker/connection/connection-record.ts";
 import { allowed } from "../../broker/session/publish-inspection.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
-import type { PermissionOptions } from "../../config/options/user-options.ts";
+import type { PermissionOptions, SubjectLists } from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
+import { mqttLogStream } from "../../subjects/reserved.ts";
 import type { LinkMessage } from "../../wasm/fabric-links.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { LinkTiming } from "../link-session.ts";
@@ -26,6 +28,9 @@ import { areRivalGroups } from "../store-conflict.ts";
 import { denying, permissionsOfUser, subjectListsForInfo } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
+
+/** The interest of a server that reads the MQTT log, or takes part in shared groups. */
+const ofMqttStorage = /^\$MQTT\.(?:reply\.[^.*>]+\.\*|share\.[^*>]+)$/;
 
 export interface AcceptedDeps extends LeafnodeDeps {
   /** "" accepts any version. */
@@ -42,6 +47,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
   #advertised: PermissionOptions | null = null;
   /** The same, compiled for the first message that needs inspection. */
   #user: Permissions | null = null;
+  /** The outgoing lists without the denials of MQTT copies. Null unless those are in force. */
+  #withMqttCopies: SubjectLists | null = null;
   #hasSentInfo = false;
   /** The meta group in the CONNECT of a system account's link. */
   #leafGroup = "";
@@ -194,6 +201,18 @@ export class AcceptedLeafnode extends LeafnodeSession {
     return result === allowed;
   }
 
+  /**
+   * A leaf node that keeps its MQTT sessions in the hub's JetStream needs the copies of all
+   * messages. If it may read their stream, it gets nothing more by them.
+   */
+  protected override beforeInterest(account: Account, subject: string): void {
+    const outgoing = this.#withMqttCopies;
+    if (outgoing !== null && ofMqttStorage.test(subject) && this.mayRead(account, mqttLogStream)) {
+      this.#withMqttCopies = null;
+      this.changePermissions(account, { ...this.permissions, outgoing });
+    }
+  }
+
   get hasRivalGroup(): boolean {
     return this.#leafGroup !== "" && areRivalGroups(this.#leafGroup, this.#deps.info().streamGroup);
   }
@@ -232,13 +251,16 @@ export class AcceptedLeafnode extends LeafnodeSession {
     const ofUser = permissionsOfUser(identity.permissions);
     const { outgoing, responses } = ofUser;
     const hashed = { own: connect.remoteAccount, remote: account.name };
+    const unwanted = this.#deps.withHashes(connect.denyPublish, hashed);
+    const withoutCopies = denyingMqttCopies(outgoing);
+    this.#withMqttCopies = withoutCopies === outgoing ? null : denying(outgoing, unwanted);
     this.account = account;
     const twin = this.#deps.leafnodes.twinOf(this);
     this.#sendAcceptedInfo(account, identity);
     this.join(account, {
       permissions: {
         ...ofUser,
-        outgoing: denying(outgoing, this.#deps.withHashes(connect.denyPublish, hashed)),
+        outgoing: denying(withoutCopies, unwanted),
         responses: this.isSpoke ? null : responses,
       },
       headers: connect.headers,

@@ -2,7 +2,6 @@
 // user permissions, the hub's INFO and fixed denials. The fabric enforces them for messages.
 
 import { deliveryRequests } from "../../accounts/inspected-subjects.ts";
-import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
 import {
   allSubjects,
   isRestricting,
@@ -41,7 +40,7 @@ export function permissionsOfUser(options: PermissionOptions | null): LeafnodePe
     ? unrestricted
     : {
         incoming: options.publish,
-        outgoing: denyingMqttCopies(options.subscribe),
+        outgoing: options.subscribe,
         responses: options.responses,
         isInspected: isRestricting(options.publish) && options.isConfined === undefined,
       };

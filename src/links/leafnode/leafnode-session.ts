@@ -334,6 +334,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.#openLink();
     this.account = account;
     this.#compile(account);
+    this.reportStreams(account);
     this.register(account, this.#slotOptions(account));
     this.own.leafnodes.join(this);
     this.sendLine(`LS+ ${this.own.leafnodes.loopSubjectOf(account)}`);
@@ -452,7 +453,24 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.#permissionsRef = this.deps.broker.fabric.openPermissions(
       fabricPermissions(this.#inForce),
     );
-    this.reportStreams(account);
+  }
+
+  /** Replaces the permissions of a link that has joined its account. */
+  protected changePermissions(account: Account, permissions: LeafnodePermissions): void {
+    const former = this.#permissionsRef;
+    this.permissions = permissions;
+    this.#compile(account);
+    this.applySlotOptions(this.#slotOptions(account));
+    this.deps.broker.fabric.closePermissions(former);
+  }
+
+  /** Whether the peer may read this stream of the account through the JetStream API. */
+  protected mayRead(account: Account, stream: string): boolean {
+    const streams = this.own.streamsOf(account);
+    const { domain, areThere } = streams;
+    const crosses = domain !== "" || areThere || areShared(streams, this.#remoteStreams);
+    const prefix = domain === "" ? "$JS.API" : `$JS.${domain}.API`;
+    return crosses && allowsIncoming(this.#inForce, `${prefix}.DIRECT.GET.${stream}`);
   }
 
   protected reportStreams(account: Account): void {
@@ -561,6 +579,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       this.onEarly();
       return true;
     }
+    this.beforeInterest(this.account, subject);
     if (subject === this.own.leafnodes.loopSubjectOf(this.account)) {
       this.endLoop(true);
     } else if (this.admission.isAtSubscriptionLimit(this.account)) {
@@ -580,6 +599,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       }
     }
     return true;
+  }
+
+  /** Is called before the permissions are applied to interest that the fabric has not accepted. */
+  protected beforeInterest(_account: Account, _subject: string): void {
+    // Only a hub changes the permissions of a link.
   }
 
   /**

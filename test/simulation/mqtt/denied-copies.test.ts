@@ -75,3 +75,40 @@ test.each([
   expect(seen.private).toEqual([]);
   expect(seen.open).toContain("open.door");
 });
+
+/** Starts a hub whose user ops has these permissions, and a leaf node without JetStream. */
+async function hubAndLeaf(permissions: object, leaf: string): Promise<MqttWorld> {
+  const hub = `leafnodes { port: 7422 }\njetstream { domain: hub }
+    authorization { users: [{ user: device, password: device }
+      { user: ops, password: ops, permissions: ${JSON.stringify(permissions)} }] }`;
+  const world = await MqttWorld.start("one server", "", hub);
+  const remote = `leafnodes { remotes: [{ url: "nats://ops:ops@${ip(0)}:7422" }] }`;
+  world.servers.start(1, `${remote}\n${leaf}`);
+  await world.run(2000);
+  return world;
+}
+
+describe("a leaf node without JetStream, whose hub user has a deny list,", () => {
+  const subscribe = { deny: "private.>" };
+
+  test("serves devices from the hub's domain", async () => {
+    const world = await hubAndLeaf({ subscribe }, "mqtt { port: 1883, js_domain: hub }");
+    const app = await world.connect("app", { expiry: 60 }, 1);
+    await world.say(app, subscribePacket("open/#", 1));
+    const lock = await world.connect("lock", { user: "device" }, 0);
+    await world.say(lock, publishPacket("open/door", "payload-open", { qos: 1 }));
+    expect(app.take()).toEqual([expect.stringContaining("payload-open")]);
+  });
+
+  test("gets no copy for a wildcard subscriber", async () => {
+    const world = await hubAndLeaf({ subscribe }, "");
+    expect((await overheard(world, world.servers.client(1), 0, "device")).private).toEqual([]);
+  });
+
+  test("gets no copy by asking for it, unless it may read the log's stream", async () => {
+    const world = await hubAndLeaf({ subscribe, publish: { deny: "$JS.hub.API.>" } }, "");
+    const watcher = world.servers.client(1);
+    watcher.subscribe("$MQTT.reply.id.*", () => undefined);
+    expect((await overheard(world, watcher, 0, "device")).private).toEqual([]);
+  });
+});
