@@ -25,17 +25,17 @@ export function inspectBucketWrites(
   { home, destinations }: { readonly home: Account; readonly destinations: readonly Destination[] },
 ): Inspection {
   const isForbidden = (account: Account, subject: string): boolean =>
-    leadsIntoBucket(deps, { account, subject }) &&
+    (reachedFrom(deps, { account, subject })?.some((one) => keyOf(one) !== null) ?? true) &&
     !rightsIn(deps, permissions, home, account).mayPublishAll(subject);
   // On a link, the reply subject of a consumer's delivery ends with the stored subject.
-  if (!publish.reply.startsWith(ackPrefix) && isForbidden(home, publish.reply)) {
+  const reply = publish.reply.startsWith(ackPrefix) ? "" : publish.reply;
+  if (isForbidden(home, reply)) {
     return { kind: "replyDenied" };
   }
   const headers = headerEntries(publish.headers);
+  const responseTopics = headers.flatMap(([name, value]) => (name === "Nmqtt-Reply" ? value : []));
   const targets = [
-    ...headers.flatMap(([name, subject]) =>
-      name === "Nmqtt-Reply" ? [{ account: home, subject }] : [],
-    ),
+    ...responseTopics.map((subject) => ({ account: home, subject })),
     ...destinations.map(({ account, subject }) => ({
       account,
       subject: deliverSubjectOf(subject, publish.body),
@@ -48,12 +48,22 @@ export function inspectBucketWrites(
   const isRollup = headers.some(
     ([name, value]) => name === "Nats-Rollup" && value.toLowerCase() === "all",
   );
-  const missing = (isRollup ? destinations : [])
-    .flatMap(({ subject }) => wholeBucket(publish.subject, subject) ?? [])
+  // The response to a direct get has the headers of the stored message, which may be a rollup.
+  const isGet = destinations.some(({ subject }) => subject.includes(".DIRECT.GET."));
+  const missing = [
+    ...(isRollup ? [publish.subject] : []),
+    ...(isGet ? [reply, ...responseTopics] : []),
+  ]
+    .flatMap((subject) =>
+      (reachedFrom(deps, { account: home, subject }) ?? []).flatMap(
+        (reached) => wholeBucket(subject, reached) ?? [],
+      ),
+    )
     .find((pattern) => !mayPublishWhole(permissions, pattern));
+  const what = isRollup ? "a rollup of all keys" : "a get whose reply subject is a key";
   return missing === undefined
     ? allowed
-    : denied(`a rollup of all keys needs permission to publish to ${goQuote(missing)}`);
+    : denied(`${what} needs permission to publish to ${goQuote(missing)}`);
 }
 
 /** Returns the tokens after the bucket's name, or null. A domain's prefix may precede `$KV`. */
@@ -63,17 +73,18 @@ function keyOf(subject: string): string | null {
   return start < 0 || start + 2 >= tokens.length ? null : tokens.slice(start + 2).join(".");
 }
 
-function leadsIntoBucket({ accounts }: RightsDeps, { account, subject }: Destination): boolean {
+/**
+ * Returns the subject, and those that mappings and imports make of it. Returns null if they are too
+ * many.
+ */
+function reachedFrom({ accounts }: RightsDeps, { account, subject }: Destination): string[] | null {
   const mapped = isValidLiteral(subject) ? account.mappings.destinationsOf(subject) : [];
-  return [subject, ...mapped].some(
-    (one) =>
-      keyOf(one) !== null ||
-      (isValidLiteral(one) &&
-        (destinationsFrom(accounts, { account, subject: one })?.some(
-          (reached) => keyOf(reached.subject) !== null,
-        ) ??
-          true)),
+  const reached = [subject, ...mapped].map((one) =>
+    isValidLiteral(one)
+      ? destinationsFrom(accounts, { account, subject: one })?.map((to) => to.subject)
+      : [one],
   );
+  return reached.every((subjects) => subjects !== undefined) ? reached.flat() : null;
 }
 
 /**

@@ -32,7 +32,8 @@ async function start(place: Place, permissions: object) {
       ${place === "a leaf node" ? 'default_js_domain { APP: "" }' : ""}
       ${size > 1 ? `cluster { name: C, port: 6222, routes: [${routes}] }` : ""}
       accounts {
-        APP { jetstream: enabled, exports: [{ service: "$KV.b.>" }, { service: "$JS.API.>" }]
+        APP { jetstream: enabled, mappings { "keys.>": "$KV.b.>" }
+          exports: [{ service: "$KV.b.>" }, { service: "$JS.API.>" }]
           users: [{ user: admin, password: admin },
             { user: ann, password: ann, permissions: ${JSON.stringify(permissions)} }] }
         GUEST {
@@ -67,7 +68,7 @@ async function start(place: Place, permissions: object) {
     await servers.run(500);
     return (await request("$JS.API.DIRECT.GET.KV_b.$KV.b.price"))?.body !== "100";
   };
-  return { servers, ann, guest, changes };
+  return { servers, ann, guest, changes, request };
 }
 
 describe.each(["one server", "a cluster", "a leaf node"] as const)("on %s", (place) => {
@@ -91,6 +92,25 @@ describe.each(["one server", "a cluster", "a leaf node"] as const)("on %s", (pla
     expect(violations.match(/Publish Violation/g) ?? []).toHaveLength(isChanged ? 0 : 2);
     // Neither a client nor a link is closed.
     expect((await servers.finish(ann.request(get, "")))?.headers).toContain("NATS/1.0");
+  });
+
+  test.each([
+    [["keys.own", "$KV.b.own"], false],
+    [["keys.>", "$KV.b.>"], true],
+  ])("a user that may write %j rolls up through a mapping: %p", async (publish, isChanged) => {
+    const { ann, changes } = await start(place, { publish });
+    expect(await changes(ann, "keys.own", "x", "", rollup)).toBe(isChanged);
+  });
+
+  test("a get does not carry a stored rollup into the user's own key", async () => {
+    const publish = [...reads, "$KV.b.own", "$KV.mine.>"];
+    const { ann, changes, request } = await start(place, { publish });
+    const mine = { ...bucket, name: "KV_mine", subjects: ["$KV.mine.>"] };
+    await request("$JS.API.STREAM.CREATE.KV_mine", JSON.stringify(mine));
+    await changes(ann, "$KV.mine.k", "x", "", rollup);
+    expect(await changes(ann, "$JS.API.DIRECT.GET.KV_mine.$KV.mine.k", "", "$KV.b.own")).toBe(
+      false,
+    );
   });
 
   test.each([
