@@ -11,6 +11,7 @@ import { parseLinkUrl } from "../config/options/link-url.ts";
 import { hostAndPort } from "../formats/address.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { signNonce } from "../formats/nonce-signature.ts";
+import { normalizedPem } from "../formats/pem-text.ts";
 import type { Host } from "../ports/host.ts";
 import { type FlagValues, printable } from "./command.ts";
 import { loginSettings } from "./login-settings.ts";
@@ -64,15 +65,19 @@ async function logInTo(
     const path = settings.get(name);
     return path === undefined ? null : host.disk.readText(path);
   };
+  const pem = (name: string): string | null => {
+    const text = file(name);
+    return text === null ? null : normalizedPem(text);
+  };
   const inbox = settings.get("inbox-prefix") ?? "_INBOX";
   if (!protocolWord.test(inbox)) {
     throw new ServerError("login", "invalid inbox prefix");
   }
   const credentials = file("creds") ?? file("nkey") ?? settings.get("seed") ?? null;
   const tls = {
-    certificate: file("tlscert"),
-    key: file("tlskey"),
-    authorities: file("tlsca"),
+    certificate: pem("tlscert"),
+    key: pem("tlskey"),
+    authorities: pem("tlsca"),
     verifiesPeer: true,
     minVersion: "1.2",
   } as const;

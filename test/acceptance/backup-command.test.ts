@@ -8,7 +8,7 @@ import { jetstream } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
-import { authority } from "../contract/host/certificates.ts";
+import { authority, client, stranger } from "../contract/host/certificates.ts";
 import { certificateFiles, serverFiles } from "../support/certificate-files.ts";
 import { startJetStream } from "../support/jetstream-server.ts";
 import { startLeafnodePair } from "../support/leafnode-pair.ts";
@@ -83,6 +83,24 @@ test(
     const paths = [".", ...readdirSync(root, { recursive: true, encoding: "utf8" })];
     const shared = paths.filter((path) => (statSync(join(root, path)).mode & 0o077) !== 0);
     expect(process.platform === "win32" ? [] : shared).toEqual([]);
+  },
+  limitMillis,
+);
+
+test(
+  "it reads PEM files that were joined despite byte order marks",
+  async () => {
+    const joined = (...parts: readonly string[]): string =>
+      parts.map((part) => `\uFEFF${part.trimEnd()}`).join("");
+    await using server = await ServerProcess.start({
+      config: `jetstream { store_dir: js }\ntls { ${serverFiles}, verify: true }`,
+      files: {
+        ...certificateFiles,
+        "both.pem": joined(client.certificate, client.key),
+        "cas.pem": joined(stranger.certificate, authority),
+      },
+    });
+    await commandAt(server, "--tlscert=both.pem", "--tlskey=both.pem", "--tlsca=cas.pem")("create");
   },
   limitMillis,
 );
