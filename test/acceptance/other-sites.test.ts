@@ -1,6 +1,8 @@
 // Sends the requests that a browser on the server's machine sends for the pages of other sites.
 
 import { describe, expect, test } from "bun:test";
+import { once } from "node:events";
+import { connect } from "node:net";
 import { createServer, type EmbeddedServer } from "../../src/index.ts";
 import { handshake, RawWebsocket } from "../support/raw-websocket.ts";
 
@@ -15,6 +17,7 @@ const privateOrigins = [
   "http://100.64.0.7",
   "http://grafana",
   "https://ops.internal",
+  "https://shop.test",
 ];
 
 describe("the monitoring port", () => {
@@ -63,6 +66,19 @@ describe("the monitoring port", () => {
     for (const host of ["site.example", `host.docker.internal:${port}`, `localhost:${port}`]) {
       expect(await statuses(all, host)).toEqual([200]);
     }
+  });
+
+  test.each([
+    ["User-Agent: Go-http-client/1.1", 200],
+    ["Connection: keep-alive", 403],
+    ["Accept-Language: en", 403],
+  ])("responds to %j under a public name with %d", async (header, status) => {
+    await using server = await createServer({ httpPort: 0 });
+    const port = Number(new URL(server.monitorUrl ?? "").port);
+    const socket = connect(port, "127.0.0.1");
+    using _closing = { [Symbol.dispose]: () => socket.destroy() };
+    socket.write(`GET /connz?auth=1 HTTP/1.1\r\nHost: nats.prod:${port}\r\n${header}\r\n\r\n`);
+    expect(String(await once(socket, "data"))).toStartWith(`HTTP/1.1 ${status} `);
   });
 
   test("tells the views apart under a base path", async () => {
