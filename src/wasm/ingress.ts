@@ -28,16 +28,27 @@ export class Ingress {
     if (chunk.length <= maxChunkBytes) {
       return this.#take(slot, chunk, nowMillis);
     }
-    // A socket never delivers this much at once, but other callers may.
-    let offset = 0;
-    let result: Outcome = outcome.done;
-    while (offset < chunk.length && result === outcome.done) {
-      const part = chunk.subarray(offset, offset + maxChunkBytes);
-      offset += part.length;
+    // A TCP socket never delivers this much at once, but a compressed link to nats-server does.
+    this.#later.set(slot, chunk);
+    return this.#takeLater(slot, outcome.done, nowMillis);
+  }
+
+  /** Each part overwrites the input window, so the rows that point into it are routed first. */
+  #takeLater(slot: SlotIndex, before: Outcome, nowMillis: number): Outcome {
+    let result = before;
+    let rest = this.#later.get(slot);
+    while (rest !== undefined && result === outcome.done) {
+      if (this.#exports.rowCount() > 0) {
+        return outcome.rows;
+      }
+      const part = rest.subarray(0, maxChunkBytes);
+      rest = rest.length > maxChunkBytes ? rest.subarray(maxChunkBytes) : undefined;
+      if (rest === undefined) {
+        this.#later.delete(slot);
+      } else {
+        this.#later.set(slot, rest);
+      }
       result = this.#take(slot, part, nowMillis);
-    }
-    if (offset < chunk.length) {
-      this.#later.set(slot, chunk.subarray(offset));
     }
     return result;
   }
@@ -66,14 +77,7 @@ export class Ingress {
 
   resume(slot: SlotIndex): Outcome {
     const result = this.#exports.resume(slot) as Outcome;
-    if (result === outcome.done && this.#later.size > 0) {
-      const later = this.#later.get(slot);
-      if (later !== undefined) {
-        this.#later.delete(slot);
-        return this.ingest(slot, later, this.#exports.now());
-      }
-    }
-    return result;
+    return this.#later.size > 0 ? this.#takeLater(slot, result, this.#exports.now()) : result;
   }
 
   saveInput(slot: SlotIndex): void {

@@ -252,4 +252,19 @@ describeFabrics("large messages", (implementation) => {
       expect(receiver.seen === receiver.expected).toBe(true);
     }
   });
+
+  // nats-server compresses up to 1 MiB into one chunk. A PING interrupts a part before its end.
+  test.each(["", "PING\r\n"])(
+    "an internal subscriber gets every message of a chunk that exceeds the input window (%j)",
+    (between) => {
+      const here = new Stage(implementation.create(1));
+      here.fabric.subscribeInternal(here.account, "a", "", 1);
+      const bodies = Array.from({ length: 200 }, (_, number) => `${number},`.repeat(2500));
+      const frames = bodies.map(
+        (body, at) => frameOf("PUB", "", { headers: "", body }) + (at % 20 === 0 ? between : ""),
+      );
+      here.client().send(frames.join(""));
+      expect(here.rows.map(({ body }, at) => body === bodies[at])).toEqual(bodies.map(() => true));
+    },
+  );
 });
