@@ -5,6 +5,7 @@ import { unreachable } from "../base/assert.ts";
 import { accepted } from "../base/result.ts";
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import { extensionIn } from "../client/midge-extension.ts";
+import { shareSubjects } from "../config/subject-lists.ts";
 import { Fields } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import { awaitConnection, type StreamObserver } from "./declared-copies.ts";
@@ -111,7 +112,8 @@ class Executor {
     }
   }
 
-  async #write({ change, config, after }: Write): Promise<void> {
+  async #write(write: Write): Promise<void> {
+    const { change, config, after } = write;
     const { stream, consumer } = change.definition;
     const action = change.kind === "missing" ? "create" : "update";
     if (consumer === null) {
@@ -126,7 +128,7 @@ class Executor {
       return;
     }
     const body = { stream_name: stream, config, action };
-    const blocker = this.#blockerOf(change, after);
+    const blocker = this.#blockerOf(change, after) ?? (await this.#missingSuccessorOf(write));
     const outcome = blocker
       ? failed(change, blocker)
       : outcomeOf(change, await this.#deps.send(`CONSUMER.CREATE.${stream}.${consumer}`, body));
@@ -144,6 +146,20 @@ class Executor {
     }
     const description = "it keeps its former subjects until its stream is updated";
     return this.#firstPartFailureOf(change) ?? { ...unchanged, description };
+  }
+
+  async #missingSuccessorOf({ change, successors }: Write): Promise<ApiFailure | null> {
+    if (successors === undefined || change.kind === "missing") {
+      return null;
+    }
+    const former = filtersOf(change.config);
+    const missing = await this.#missingOf(successors);
+    const failure = missing.find(({ filters }) => shareSubjects(filters, former))?.failure;
+    if (failure === undefined) {
+      return null;
+    }
+    const description = `it keeps its former subjects, because its stream would discard messages without ${failure.description}`;
+    return this.#firstPartFailureOf(change) ?? { ...failure, description };
   }
 
   async #open(opening: Opening): Promise<void> {

@@ -10,14 +10,16 @@ import { withPendingRetention } from "./pending-retention.ts";
 import {
   differs,
   gainsSubjects,
+  isStreamUpdate,
   losesSubjects,
   partOf,
   retentionOf,
   type StagedUpdate,
   stagedUpdatesIn,
+  type Update,
   wideningOf,
 } from "./staged-updates.ts";
-import { originsIn, textsIn } from "./update-rules.ts";
+import { originsIn, risks, textsIn } from "./update-rules.ts";
 
 /** Creates or updates one stream or consumer. */
 export interface Write {
@@ -27,6 +29,8 @@ export interface Write {
   readonly whole?: Change;
   /** The write is skipped if this change has failed. */
   readonly after?: Change;
+  /** For a consumer that gives up subjects: the readers that may take them over. */
+  readonly successors?: Readers;
 }
 
 /** The consumers and copies without which a stream would drop messages. */
@@ -113,7 +117,7 @@ export function planOf(
   const steps: Step[] = [
     ...rounds,
     ...[...wavesOf(openings)].map((wave) => ({ kind: "open", openings: wave }) as const),
-    { kind: "write", writes: narrowings },
+    { kind: "write", writes: narrowings.map((one) => withSuccessors(one, readersOf)) },
     { kind: "complete", completions: completionsIn(changes, true) },
   ];
   return { steps: steps.filter((step) => !isEmpty(step)), staged, firstParts };
@@ -132,33 +136,50 @@ interface Split {
   readonly narrowings: readonly Write[];
 }
 
-/** An interest stream would drop the messages of a subject that it keeps longer than a consumer. */
+/**
+ * An interest stream would drop the messages of a subject that a consumer gives up before the
+ * stream does, or before another reader has taken it over.
+ */
 function splitOf(changes: readonly Change[], staged: readonly StagedUpdate[]): Split {
   const firstParts = new Map<Change, Change>();
-  const interestStreams = new Map<string, Change>();
   for (const update of staged) {
-    const { change } = update;
     const part = partOf(update, update.withheld);
     if (part.differences.length > 0) {
-      firstParts.set(change, part);
-    }
-    if (retentionOf(change) === "interest") {
-      interestStreams.set(change.definition.stream, change);
+      firstParts.set(update.change, part);
     }
   }
+  const updates = new Map(
+    changes.filter(isStreamUpdate).map((change) => [change.definition.stream, change]),
+  );
   const narrowings = changes.filter(losesSubjects).flatMap((change) => {
-    const after = interestStreams.get(change.definition.stream);
+    const after = updates.get(change.definition.stream);
+    const isInterest = discardsByFilter(change) || (after && retentionOf(after) === "interest");
     const widening = wideningOf(change);
-    if (after === undefined || widening === change) {
+    if (!isInterest || widening === change) {
       return [];
     }
     if (widening !== null) {
       firstParts.set(change, widening);
     }
-    return { ...writeOf(change, false), after };
+    return { ...writeOf(change, false), ...(after && { after }) };
   });
   const postponed = new Set([...staged, ...narrowings].map(({ change }) => change));
   return { firstParts, postponed, narrowings };
+}
+
+/**
+ * Only an interest stream discards messages for that reason. The file need not name its retention.
+ */
+function discardsByFilter({ differences }: Update): boolean {
+  return differences.some(
+    ({ field, risk }) => field.startsWith("filter_subject") && risk === risks.discards,
+  );
+}
+
+/** A copy that the file leaves unchanged takes over no subject. */
+function withSuccessors(write: Write, readersOf: (change: Change) => Readers): Write {
+  const { consumers, copies } = readersOf(write.change);
+  return { ...write, successors: { consumers, copies: copies.filter(({ change }) => change) } };
 }
 
 function readersIn(

@@ -153,7 +153,7 @@ function filtersAround({ config, definition }: Update): [readonly string[], read
 }
 
 /** An interrupted creation still has limits retention, so it drops nothing. */
-function isStreamUpdate(change: Change): change is Update {
+export function isStreamUpdate(change: Change): change is Update {
   return (
     change.kind === "different" && change.definition.consumer === null && !change.isInterrupted
   );

@@ -157,3 +157,37 @@ test.each([
   const { sent, failures } = await run("", newStream, { [operation]: error });
   expect([sent.filter((one) => one === operation).length, failures]).toEqual([2, []]);
 });
+
+const beforeHandover =
+  "{ name: S, subjects: [a, b], retention: interest, consumers: [{ name: c, filter_subjects: [a, b] }] }";
+const narrowed = "{ name: c, filter_subjects: [a] }";
+
+test("a consumer keeps the subject that a rejected consumer was to take over", async () => {
+  const wanted = `{ name: S, consumers: [${narrowed}, { name: d, filter_subject: b }] }`;
+  expect(await run(beforeHandover, wanted, { "CONSUMER.CREATE.S.d": invalid })).toMatchObject({
+    sent: ["CONSUMER.CREATE.S.d"],
+    failures: [
+      "S.c: it keeps its former subjects, because its stream would discard messages without consumer S > d",
+      "S.d: rejected",
+    ],
+  });
+});
+
+test("a consumer gives up a subject after a new copy has connected", async () => {
+  const wanted = `{ name: S, consumers: [${narrowed}] }, { name: T, sources: [{ name: S }] }`;
+  expect(await run(beforeHandover, wanted, {}, 10)).toMatchObject({
+    sent: ["STREAM.CREATE.T", "STREAM.INFO.T", "STREAM.INFO.T", "CONSUMER.CREATE.S.c"],
+    failures: [],
+  });
+});
+
+test.each(["subjects: [a]", "retention: limits"])(
+  "a consumer keeps a subject if its stream's update to %s fails",
+  async (update) => {
+    const wanted = `{ name: S, ${update}, consumers: [${narrowed}] }`;
+    expect(await run(beforeHandover, wanted, { "STREAM.UPDATE.S": invalid })).toMatchObject({
+      sent: ["STREAM.UPDATE.S"],
+      failures: ["S: rejected", "S.c: it keeps its former subjects until its stream is updated"],
+    });
+  },
+);

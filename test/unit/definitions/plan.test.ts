@@ -103,6 +103,12 @@ test.each<[name: string, stored: string, wanted: string, steps: string[]]>([
     ["update S.c (filter_subject)", "open S if S.c", "update S.c (filter_subject)"],
   ],
   [
+    "a consumer of an interest stream gives up a subject after another one has taken it",
+    "{ name: S, retention: interest, consumers: [{ name: c, filter_subjects: [a, b] }] }",
+    "{ name: S, consumers: [{ name: c, filter_subjects: [a] }, { name: d, filter_subject: b }] }",
+    ["create S.d", "update S.c (filter_subjects)"],
+  ],
+  [
     "an origin gets its subject after a copy has got its source, which follows its consumer",
     "{ name: S, subjects: [a], retention: interest }, { name: T, retention: interest }",
     `{ name: S, subjects: [a, b] }, { name: T, ${fromS}, ${interest} }`,
