@@ -37,6 +37,21 @@ export function listenersStayingLocal(old: Options, next: Options): readonly Lis
   );
 }
 
+/** Explains the refusal of a reload that leaves a public listener without its protection. */
+export function unprotectedListeners(old: Options, next: Options): readonly string[] {
+  return next.hostlessListeners
+    .filter(
+      (block) =>
+        isLoopbackHost(old.client.host) &&
+        isAnyAddress(listenOf(old, block)?.host ?? "localhost") &&
+        isLoopbackHost(listenOf(next, block)?.host ?? ""),
+    )
+    .map(
+      (block) =>
+        `the ${block} port would stay open to the network: restart to move it to ${next.client.host}, or set host: 0.0.0.0 in its block`,
+    );
+}
+
 /** Returns the options that a reload from `old` to `next` applies. */
 export function keepingLocalListeners(old: Options, next: Options): Options {
   return listenersStayingLocal(old, next).reduce(

@@ -14,7 +14,11 @@ import { authorizationDifferences } from "../config/diff/authorization-differenc
 import { type ConfigChange, changesBetween } from "../config/diff/changes.ts";
 import { sameValue } from "../config/diff/same-value.ts";
 import { sharingUnchanged } from "../config/diff/unchanged.ts";
-import { keepingLocalListeners, listenersStayingLocal } from "../config/local-listeners.ts";
+import {
+  keepingLocalListeners,
+  listenersStayingLocal,
+  unprotectedListeners,
+} from "../config/local-listeners.ts";
 import { allowsAnonymousGlobal, requiresLogin } from "../config/options/client-logins.ts";
 import type { Options } from "../config/options/options.ts";
 import { clusterOfLeafnode } from "../links/route/cluster-name.ts";
@@ -103,7 +107,10 @@ function* prepare(server: ReloadTarget, old: Options, next: Options): Gradual<Pr
     yield* authorizationDifferences(old, next),
   );
   if (unsupported.length > 0) {
-    throw new ReloadRefused("reload", unsupported.join("; "));
+    throw new ReloadRefused(
+      "reload",
+      [...unsupported, ...unprotectedListeners(old, next)].join("; "),
+    );
   }
   // A file is empty while it is being rewritten, and after its template has failed.
   if (next.isConfigEmpty && requiresLogin(old) && !requiresLogin(next)) {

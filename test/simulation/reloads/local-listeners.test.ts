@@ -27,7 +27,11 @@ test("a reload can add a login, and a loopback listener then stays where it is",
 
 test("a reload cannot remove the login of a listener that is public because of it", async () => {
   const servers = await started(open + login);
-  expect(() => servers.reload(0, open)).toThrow("host: old=0.0.0.0, new=127.0.0.1");
+  expect(() => servers.reload(0, open)).toThrow(
+    "host: old=0.0.0.0, new=127.0.0.1; the leafnodes port would stay open to the network: restart to move it to 127.0.0.1, or set host: 0.0.0.0 in its block",
+  );
+  servers.reload(0, open.replace("7422", "7422, host: 0.0.0.0"));
+  expect(servers.at(0).options.authorization.token).toBeNull();
 });
 
 test("a route to another machine needs a restart if the route port is on loopback", async () => {
