@@ -18,7 +18,7 @@ const privateRanges = [
   "fe80::/10",
 ];
 /** The domains that public DNS does not delegate. */
-const privateDomain = /\.(?:localhost|local|localdomain|internal|lan|home|corp|test|home\.arpa)$/;
+const privateDomain = /\.(?:localhost|local|localdomain|internal|lan|home|corp|home\.arpa)$/;
 
 let ranges: readonly AddressRange[] | null = null;
 

@@ -17,7 +17,6 @@ const privateOrigins = [
   "http://100.64.0.7",
   "http://grafana",
   "https://ops.internal",
-  "https://shop.test",
 ];
 
 describe("the monitoring port", () => {
