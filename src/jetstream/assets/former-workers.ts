@@ -8,6 +8,7 @@ import { isValidSubject } from "../../subjects/subject.ts";
 import { anyTail } from "../../subjects/tokens.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import type { Reservation } from "../stream/stream-listener.ts";
 
 const reservationMillis = 3_600_000;
 /** More patterns than these are replaced by one that matches all subjects. */
@@ -100,31 +101,26 @@ export class FormerWorkers {
     return isReserved;
   }
 
-  /**
-   * Each line has the wall time in milliseconds at which a reservation ends, a space and a pattern.
-   * The time is 0 for a worker that is still running.
-   */
-  get record(): string {
+  get record(): readonly Reservation[] {
     const { clock } = this.#deps;
     const now = clock.monotonicMillis();
     this.#dropEnded(now);
     const running = new Set([...this.#volatile.values()].flat());
     return [
       ...[...this.#until].map(
-        ([pattern, until]) => `${Math.ceil(clock.wallMillis() + until - now)} ${pattern}`,
+        ([pattern, until]): Reservation => [Math.ceil(clock.wallMillis() + until - now), pattern],
       ),
       ...(running.size > maxReservedPatterns ? [anyTail] : [...running]).map(
-        (pattern) => `0 ${pattern}`,
+        (pattern): Reservation => [0, pattern],
       ),
-    ].join("\n");
+    ];
   }
 
-  /** Adds the reservations of a `record` from before a restart or a change of leader. */
-  load(record: string): void {
-    for (const line of record.split("\n")) {
-      const [time, pattern = ""] = line.split(" ");
+  /** Adds the reservations of a `record` from before a restart, restore or change of leader. */
+  load(record: readonly Reservation[]): void {
+    for (const [untilMillis, pattern] of record) {
       const millis =
-        time === "0" ? reservationMillis : Number(time) - this.#deps.clock.wallMillis();
+        untilMillis === 0 ? reservationMillis : untilMillis - this.#deps.clock.wallMillis();
       if (millis > 0 && isValidSubject(pattern)) {
         this.#reserve(pattern, Math.min(millis, reservationMillis));
       }

@@ -1,6 +1,6 @@
 // Keeps the mirrors and sources of a work queue from draining the jobs of a worker that has left.
-// The consumers of those copies store the record of such workers in their state, so it survives
-// restarts and changes of leader.
+// The queue stores the record of such workers even while it has no copy, so that the record
+// survives restarts, changes of leader and restores.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -15,8 +15,12 @@ import { FormerWorkers } from "./former-workers.ts";
 export class QueueCopies implements JobReservations {
   readonly #copies: Set<Consumer> = new Set();
   readonly #workers: FormerWorkers;
+  readonly #stream: StreamAccess;
+  #isLoaded = false;
+  #isStopped = false;
 
   constructor(stream: StreamAccess, clock: Clock, timers: Timers) {
+    this.#stream = stream;
     this.#workers = new FormerWorkers({ clock, timers, onExpired: () => stream.reconcile(1) });
   }
 
@@ -28,18 +32,14 @@ export class QueueCopies implements JobReservations {
     return this.#workers.reserves(job);
   }
 
-  merge(record: string): string {
-    this.#workers.load(record);
-    return this.#workers.record;
-  }
-
   /** Call this when a consumer starts or has another filter. A restart loses a volatile one. */
   onSet(consumer: Consumer, isVolatile: boolean): void {
+    this.#load();
     if (consumer.isSourcing) {
       this.#copies.add(consumer);
     } else if (isVolatile) {
       this.#workers.addVolatile(consumer.name, filtersOf(consumer.config));
-      void this.#store(false);
+      void this.#store();
     }
   }
 
@@ -56,21 +56,37 @@ export class QueueCopies implements JobReservations {
     if (feedsCopy(config)) {
       return null;
     }
+    this.#load();
     this.#workers.add(name, filtersOf(config));
-    return this.#store(true);
+    return Promise.all([
+      this.#store(),
+      ...[...this.#copies].map((copy) => copy.forgetAcknowledged()),
+    ]);
   }
 
-  #store(forgetsAcknowledged: boolean): Promise<unknown> | null {
-    if (this.#copies.size === 0) {
-      return null;
+  /** A restore or a new leader has the stored record only by the time that a consumer starts. */
+  #load(): void {
+    if (!this.#isLoaded) {
+      this.#isLoaded = true;
+      const record = this.#stream.origins?.reservations ?? [];
+      this.#workers.load(record);
+      if (record.some(([untilMillis]) => untilMillis === 0)) {
+        void this.#store();
+      }
     }
-    const { record } = this.#workers;
-    return Promise.all(
-      [...this.#copies].map((copy) => copy.storeFormerWorkers(record, forgetsAcknowledged)),
+  }
+
+  #store(): Promise<void> {
+    const { origins } = this.#stream;
+    const latest = (): FormerWorkers["record"] | null =>
+      this.#isStopped ? null : this.#workers.record;
+    return new Promise((resolve) =>
+      origins === undefined ? resolve() : origins.storeReservations(latest, resolve),
     );
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#workers.stop();
     this.#copies.clear();
   }

@@ -55,11 +55,11 @@ import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import {
+  forgetAcknowledged,
   moveForReset,
   moveToStart,
   releaseFrom,
   startOfReset,
-  storeFormerWorkers,
   whenResetIsDurable,
 } from "./start-position.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
@@ -191,9 +191,6 @@ export class Consumer implements StreamListener, CoreOwner {
     const { stream, name } = this.#deps;
     this.#isRunning = true;
     this.#listening = stream.listen(this);
-    if (this.isSourcing) {
-      core.ledger.formerWorkers = this.#deps.reservations?.merge(core.ledger.formerWorkers) ?? "";
-    }
     moveToStart(core, this.#recovered, copied?.areStored === true);
     this.formerFilterUpTo = this.#recovered === null ? 0 : core.ledger.deliveredStream;
     if (core.config.sourcing) {
@@ -556,8 +553,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /** See the function of this name. */
-  storeFormerWorkers(record: string, forgetsAcknowledged: boolean): Promise<unknown> {
-    return storeFormerWorkers(this.#core, record, forgetsAcknowledged);
+  forgetAcknowledged(): Promise<unknown> {
+    return forgetAcknowledged(this.#core);
   }
 
   // --- stream events

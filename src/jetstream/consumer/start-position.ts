@@ -122,21 +122,18 @@ export function whenResetIsDurable(
 }
 
 /**
- * Stores the record of a work queue's former workers in the state of a copy's consumer. With
- * `forgetsAcknowledged`, its acknowledgements so far cause no further removal. The promise resolves
- * when that is durable, or when it has failed.
+ * Gives up the proof of the acknowledgements so far, so that they cause no further removal from a
+ * work queue. The promise resolves when that is durable, or when it has failed.
  */
-export function storeFormerWorkers(
-  { deps, ledger, stateStore, hasEnded }: OwnedCore,
-  record: string,
-  forgetsAcknowledged: boolean,
-): Promise<unknown> {
-  if (!hasEnded) {
-    const first = Math.max(ledger.trackedFrom, firstExisting(deps.stream.store));
-    if (forgetsAcknowledged && first <= ledger.floorStream) {
-      ledger.trackedFrom = ledger.floorStream + 1;
-    }
-    ledger.formerWorkers = record;
+export function forgetAcknowledged({
+  deps,
+  ledger,
+  stateStore,
+  hasEnded,
+}: OwnedCore): Promise<unknown> {
+  const first = Math.max(ledger.trackedFrom, firstExisting(deps.stream.store));
+  if (!hasEnded && first <= ledger.floorStream) {
+    ledger.trackedFrom = ledger.floorStream + 1;
     stateStore.writeSnapshot();
   }
   return new Promise((resolve) => stateStore.whenDurable(resolve));

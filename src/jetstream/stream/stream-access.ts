@@ -17,7 +17,7 @@ import type { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
 import type { RetentionPauses } from "./retention-pauses.ts";
 import type { Scans } from "./scans.ts";
-import type { StreamListener } from "./stream-listener.ts";
+import type { Reservation, StreamListener } from "./stream-listener.ts";
 import type { StreamLoad } from "./stream-load.ts";
 
 export interface PurgeRequest {
@@ -63,7 +63,11 @@ export interface StreamAccess {
   /** Absent if the stream is offline. */
   readonly ages?: Pick<MessageAges, "agesFrom" | "clock">;
   /** Absent if the stream is offline. */
-  readonly origins?: { backedUp(withHistory?: boolean): object | undefined };
+  readonly origins?: {
+    backedUp(withHistory?: boolean): object | undefined;
+    readonly reservations: readonly Reservation[];
+    storeReservations(latest: () => readonly Reservation[] | null, onDone: () => void): void;
+  };
   /** Whether `midge migrate` is still filling the stream. Absent if it is offline. */
   readonly isMigrationCopy?: boolean;
   /**

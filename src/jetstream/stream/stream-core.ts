@@ -28,8 +28,7 @@ export interface StreamCore extends StreamAccess, PublishedStream {
    * local message has.
    */
   readonly ids: Pick<StoredView, "duplicates" | "gone" | "lastId">;
-  readonly origins: {
-    backedUp(withHistory?: boolean): object | undefined;
+  readonly origins: NonNullable<StreamAccess["origins"]> & {
     checkpoint(): boolean;
     encoded(): Uint8Array | null;
     whenDurable(onDurable: () => void): void;

@@ -2,7 +2,6 @@
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
-import { forgottenWorker } from "../../support/sequences/allowed-differences.ts";
 import { variants } from "../../support/sequences/breaks.ts";
 import type { Script } from "../../support/sequences/script.ts";
 import { failuresOf, playBoth, scriptOf, variantOf } from "../../support/sequences/sequence-run.ts";
@@ -45,12 +44,13 @@ test.each(variants.filter(({ name }) => name === "stop" || name === "kill"))(
 );
 
 test.each([
-  ["stop", true, []],
-  ["stop", false, [forgottenWorker]],
-  ["restore", true, [forgottenWorker]],
+  ["stop", true],
+  ["stop", false],
+  ["restore", true],
+  ["restore", false],
 ] as const)(
-  "a deleted worker is forgotten only in a restore or without a copy (%s, with a copy: %p)",
-  async (kind, hasCopy, allowed) => {
+  "a deleted worker is not forgotten (%s, with a copy: %p)",
+  async (kind, hasCopy) => {
     const copy = { kind: "copy", isMirror: true, isWorkQueue: false, filters: [] } as const;
     const script: Script = [
       { kind: "create", settings: { retention: "workqueue" } },
@@ -63,7 +63,7 @@ test.each([
     ];
     const variant = { name: "", servers: 1, replicas: 1, breaks: [kind] };
     const [player] = await playBoth(simulatedServers(1), [script], variant);
-    expect(player?.findings.map((finding) => finding.kind)).toEqual([...allowed]);
+    expect(player?.findings).toEqual([]);
   },
   60_000,
 );

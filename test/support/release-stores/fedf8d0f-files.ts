@@ -24,22 +24,3 @@ LkjVVGMUQZa1bl6UYGIqbYKMAJ6NBKEG3V4EBBmISVMEai8vAhlvktOXkNmkyywANVmORflzIkTJHnsX
 rPcAKAAA
 `,
 };
-
-/** A work queue with a mirror, whose worker for the subject `a` was just deleted. */
-export const reserving: Fixture = {
-  writtenMillis: 1_795_390_344_000,
-  archive: `
-H4sIAAAAAAAC/+1Yz28bRRTeUs7NfwDWyAcOzu7s7NqbGCkXAlYiTBW3qmiDWY13x84kuzvOzGyMiXzhLyAHJE4Ice4ZiTsIoV5oxRVxRZW4InGi
-s14nju02birX/TWfD/a8ffPezDx/u+9blhBrn0ghOcGxVaxZ+S9h1a2YSGwsAhDCiusWDDjE9DeEXtkr2GXH9uwKdBAqQNv1PNsoQGMJSIXE3IBw
-AZuc2Nwrgvpmzf7rimEcg0DVXZIQVAGCqLJq26sI3URO1UFVZJuOXbkDSiBgSZt2QPUYJDgmyreujJxIkkjKEjWOaEylUMYYf+Erb5HGhAtQXbVz
-Uyw650atviTnhrijQsKxo98l3Bdpa58EciKEL+iXJLeEVASYZ8tmUajyCsn4MA5o04goQ5LGPifdiAZYpcpiUM4ZP7eHHTDIdhZ3OREi30bCkmwu
-jiLW80PKhwto40iQ0/nTVkFwRMKzYUiSvh+SSB3NpK2b8s7YlCfgLIrSrr8XcnF25fTs/NGJVo8Hp+7ZAUgZjRekiBpiibMt+QmWwuTk0IzIEVE+
-AILBYHCvL35u/P97cab+7Mn8Z5x2aCJM+3nzH1XgFP/LFVfzfzn839qsfbj9yce//XBkfXb3q2tXRvbiSfHB5x89+G/e9TX1O7PtwtJus7QLardr
-H3Qb3m1QgupzDMKU45biYVXylAyazWvmSWelueFk865eYt7b79z858ef9v81NBaKJ/J/xzq7e1vbN/z6VqNxveHTvTVS7x1yq025kE9PjQv5D6ef
-/wg5nqf5vwxkz/93Mw5/c/Lw7vfuqXnF9tbLzrqz7jqqLgX858Z7v2yt3Hvf0Hi98Kz8v4w4mNv/u/Y0/22vovm/DGT8vz/s/0fN8GytQWmeNiiv
-TWqD0cPbvyjkRddU30yPVOvbZapr7ysv1fdm3XhwMDa1s05YpZScRSO5MZqW64Ks5cf9sb/qZCVO5Mh1GIokIU3Ugm1VsNJkwGHbMV7ImQYBxe0b
-Zt08vEV2gs51Du+sbbY/VTFpqLa7RzCXLXVSecgc0wJEGQRLeTDMnGeZ7d9ziWHiIMhS1kBp0p5zdKS+Zjt+N+v4q/e/fvjH1V+/e3b+L0v/2xDB
-Gf1fLmv+L4v/xlvz9T9af6z838kUd04O9d/eBViNW6A5+U6gx/jBYUpS8lK/FgjT4UASv0eTkPWUEcFzNH69XxCwjVvftv4eGBpvFibv/2YQEZws
-Osdc/Qen7/8OLLv6/v8C6h+x4GDhOS5ff+QhpOuvoaGhoaGhoaGhoaGhobEoPAJgtgtpACgAAA==
-`,
-};

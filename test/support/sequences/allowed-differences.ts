@@ -19,7 +19,6 @@ export interface Difference {
 }
 
 export const lateRedelivery = "a new leader redelivers later";
-export const forgottenWorker = "a copy drains the jobs of a forgotten worker";
 
 /** Returns the reason why the difference is allowed, or "". */
 export function allowanceFor(model: StreamModel, difference: Difference): string {
@@ -87,9 +86,6 @@ function forJobs(model: StreamModel, { step, wanted, seen, hasOracle }: Differen
   const removed = before.difference(after);
   if (step === "break" && removed.isSubsetOf(model.drainedAgain)) {
     return "a restored copy drains jobs without a worker";
-  }
-  if (removed.values().every((sequence) => model.hasLostReservation(sequence))) {
-    return forgottenWorker;
   }
   // The model has checked that they were finished.
   if (hasOracle && removed.isSubsetOf(model.contested)) {

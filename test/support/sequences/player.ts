@@ -125,7 +125,6 @@ export class Player {
     switch (step.kind) {
       case "break":
         await this.#breaks.disturbStream(this.#name);
-        this.#model.noteBreak(this.#breaks.kind);
         await this.#disturbCopy();
         await this.#connection.pause(dueTimerMillis);
         for (const consumer of this.#model.consumers.values()) {

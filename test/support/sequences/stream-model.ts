@@ -4,7 +4,6 @@
 
 import { isSubset } from "../../../src/subjects/overlap.ts";
 import type { Json } from "../nats-stores/api-session.ts";
-import type { BreakKind } from "./breaks.ts";
 import { allSubjects, type ConsumerSettings } from "./script.ts";
 
 export type Report = (kind: string, detail: string) => void;
@@ -131,12 +130,6 @@ export class StreamModel {
   unproven: ReadonlySet<number> = new Set();
   /** The filters of the consumers that were deleted or changed. No copy drains their jobs. */
   readonly #formerFilters: (readonly string[] | undefined)[] = [];
-  /**
-   * The number of `#formerFilters`, from the first, that a break may have made the queue forget.
-   */
-  #forgottenCount = 0;
-  /** The subjects of the jobs that were copied while no worker's filter matched them. */
-  readonly #copiedWithoutWorker: Map<number, string> = new Map();
   /** The jobs that a copy still needed when it was deleted. */
   readonly released: Set<number> = new Set();
   /** The messages that one consumer has acknowledged while another still wanted them. */
@@ -317,8 +310,6 @@ export class StreamModel {
       this.#finished.add(sequence);
       if (isAgain) {
         this.drainedAgain.add(sequence);
-      } else {
-        this.#copiedWithoutWorker.set(sequence, subject);
       }
     }
   }
@@ -339,22 +330,6 @@ export class StreamModel {
 
   get reserved(): ReadonlySet<number> {
     return new Set(this.#formerFilters.flatMap((filters) => this.sequencesOf(filters)));
-  }
-
-  /** Only the consumer of a copy stores the former workers, and a backup omits them. */
-  noteBreak(kind: BreakKind): void {
-    if (kind === "restore" || (kind !== "none" && this.copy === null)) {
-      this.#forgottenCount = this.#formerFilters.length;
-    }
-  }
-
-  /** Whether the job was copied, and only the reservation of a forgotten worker would keep it. */
-  hasLostReservation(sequence: number): boolean {
-    const subject = this.#copiedWithoutWorker.get(sequence);
-    const latest = this.#formerFilters.findLastIndex(
-      (filters) => subject !== undefined && matches(filters, subject),
-    );
-    return latest >= 0 && latest < this.#forgottenCount;
   }
 
   noteCopyDeleted(): void {

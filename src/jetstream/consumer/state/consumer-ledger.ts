@@ -70,10 +70,6 @@ export class ConsumerLedger {
    * at most `floorStream + 1`, except after `goBackFor`.
    */
   trackedFrom = 1;
-  /**
-   * For the consumer of a work queue's copy: see `FormerWorkers.record`. Only snapshots have it.
-   */
-  formerWorkers = "";
   readonly #isAudited: boolean;
 
   constructor(isAudited = false) {

@@ -15,7 +15,6 @@
 
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
-import { textOfBytes, utf8Bytes } from "../../../base/text.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { type Pending, stepPending } from "../ack/pending.ts";
@@ -138,7 +137,7 @@ function writeHead(
 }
 
 function writeTail(writer: VarintWriter, ledger: ConsumerLedger): void {
-  const { exceeded, order, trackedFrom, formerWorkers } = ledger;
+  const { exceeded, order, trackedFrom } = ledger;
   writer.number(exceeded.size);
   for (const [exceededSequence, deliveries] of exceeded) {
     writer.number(exceededSequence);
@@ -151,10 +150,6 @@ function writeTail(writer: VarintWriter, ledger: ConsumerLedger): void {
     }
   }
   writer.number(trackedFrom - 1);
-  if (formerWorkers !== "") {
-    const bytes = utf8Bytes(formerWorkers);
-    writer.range(bytes, 0, bytes.length);
-  }
 }
 
 /**
@@ -304,6 +299,5 @@ export function* readSnapshotInSteps(
   }
   // In every release, a consumer that skips messages moves its ack floor past them.
   ledger.trackedFrom = (reader.isAtEnd ? ledger.floorStream : reader.number()) + 1;
-  ledger.formerWorkers = reader.isAtEnd ? "" : textOfBytes(reader.range());
   return reader.isBroken ? null : resume;
 }

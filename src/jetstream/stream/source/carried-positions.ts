@@ -17,6 +17,7 @@ import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.t
 import { sourceKind } from "../config/stream-config-json.ts";
 import { mirrorState, positionIn } from "./mirror-position.ts";
 import { OriginHistory } from "./origin-history.ts";
+import { withReservations } from "./reserved-filters.ts";
 import { type HashOf, sourceIndexName } from "./source-header.ts";
 import { startOf } from "./source-start.ts";
 import { detailsOf, newPosition, type Position, positionsState } from "./stored-position.ts";
@@ -30,6 +31,7 @@ const timeRangeMillis = 9e12;
 export interface BackedUpOrigins {
   readonly mirror_offset: number;
   readonly mirror_history: string;
+  readonly reserved_filters: readonly string[];
   readonly sources: readonly {
     readonly name: string;
     readonly seq: number;
@@ -44,6 +46,7 @@ export interface BackedUpOrigins {
 export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("BackedUpOrigins", {
   mirror_offset: sequence,
   mirror_history: plainText,
+  reserved_filters: listOf(plainText),
   sources: listOf(
     shape("SourcePosition", {
       name: plainText,
@@ -73,8 +76,20 @@ export function backedUpSource(indexName: string, position: Position): object {
   };
 }
 
-/** Returns null if the backup has no position that applies to this configuration. */
+/** Returns null if the backup has nothing that applies to this configuration. */
 export function restoredOrigins(
+  backedUp: BackedUpOrigins,
+  config: StreamConfig,
+  lastSequence: number,
+): readonly unknown[] | null {
+  const positions = restoredPositions(backedUp, config, lastSequence);
+  const reservations = backedUp.reserved_filters.map((pattern) => [0, pattern] as const);
+  return config.retention === "workqueue" && reservations.length > 0
+    ? withReservations(positions ?? [], reservations)
+    : positions;
+}
+
+function restoredPositions(
   { mirror_offset: offset, mirror_history: samples, sources }: BackedUpOrigins,
   config: StreamConfig,
   lastSequence: number,

@@ -15,7 +15,7 @@ import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { Agreement, Candidate } from "./history-search.ts";
-import { type Branch, MirrorPosition } from "./mirror-position.ts";
+import { type Branch, MirrorPosition, mirrorState } from "./mirror-position.ts";
 import type { Likeness, OriginHistory } from "./origin-history.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import type { OriginRecord } from "./origin-record.ts";
@@ -108,6 +108,11 @@ export class Mirror implements OriginSink {
 
   get offset(): number {
     return this.#position.offset;
+  }
+
+  /** The position including the proposed entries, in journal format. */
+  get proposedState(): readonly unknown[] {
+    return mirrorState(this.#position);
   }
 
   get record(): OriginRecord {

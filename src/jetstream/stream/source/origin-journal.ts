@@ -10,6 +10,7 @@ import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { parseJson } from "../../../formats/json-fields.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { keepingReservations } from "./reserved-filters.ts";
 import { completeState } from "./stored-position.ts";
 
 /** The journal is rewritten when its appended states exceed this. */
@@ -55,7 +56,7 @@ export class OriginJournal {
     const found = journal.takeRecovered();
     this.#state = found === null ? [] : decodeOrigins(found.snapshot);
     for (const change of found?.changes ?? []) {
-      this.#state = completeState(decodeOrigins(change), this.#state);
+      this.#state = this.#after(decodeOrigins(change));
       this.#appended = this.#state;
     }
     journal.onDurable = (): void => this.#release(journal.durable);
@@ -70,7 +71,7 @@ export class OriginJournal {
   }
 
   replace(change: readonly unknown[]): void {
-    const state = completeState(change, this.#state);
+    const state = this.#after(change);
     this.#state = state;
     this.#unwritten.push({ state, change, ticket: this.#stream.store.written, waiting: [] });
     this.#stream.whenDurable(() => {
@@ -82,6 +83,10 @@ export class OriginJournal {
       );
       this.#writeOldest();
     });
+  }
+
+  #after(change: readonly unknown[]): readonly unknown[] {
+    return keepingReservations(completeState(change, this.#state), this.#state);
   }
 
   #writeOldest(): void {
@@ -117,7 +122,7 @@ export class OriginJournal {
 
   #whenWritten(onDurable: () => void): void {
     const journal = this.#journal;
-    if (journal.durable >= journal.written) {
+    if (journal.durable >= journal.written || journal.failure !== null) {
       onDurable();
       return;
     }

@@ -1,5 +1,6 @@
 // Manages a stream's mirror or sources according to its configuration. They are created on first
-// use, so a stream without origins pays nothing.
+// use, so a stream without origins pays nothing. Their journal also has a work queue's reserved
+// filters.
 
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { messageTag } from "../../store/message-store.ts";
@@ -9,10 +10,17 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { StreamDeps } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
+import type { Reservation } from "../stream-listener.ts";
 import { migratedOrigins, restoredStartMicros } from "./carried-positions.ts";
 import { Mirror } from "./mirror.ts";
 import { isCopyIn, positionIn } from "./mirror-position.ts";
 import { encodeOrigins, OriginJournal } from "./origin-journal.ts";
+import {
+  keepingReservations,
+  reservationsIn,
+  reservedPatterns,
+  withReservations,
+} from "./reserved-filters.ts";
 import { nameInHeaders, parseSourceHeader, sourceIndexName } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
 import type { SourceReader, SourceStatus } from "./source-reader.ts";
@@ -28,13 +36,58 @@ export class Origins {
   #journal: OriginJournal | null = null;
   #positions: SourcePositions | null = null;
   #isStarted = false;
+  /** Returns the reservations that wait to be proposed, or null if they are obsolete. */
+  #unproposed: (() => readonly Reservation[] | null) | null = null;
 
   constructor(core: StreamCore, deps: OriginDeps) {
     this.#core = core;
     this.#deps = deps;
     if (core.config.sources.length > 0) {
       this.#openPositions();
+    } else if (core.config.retention === "workqueue") {
+      this.#openJournal();
     }
+  }
+
+  /** According to the applied entries. */
+  get reservations(): readonly Reservation[] {
+    return reservationsIn(this.#journal?.state ?? []);
+  }
+
+  /**
+   * Calls back when the reservations are durable or cannot be stored now. A replicated stream does
+   * not wait, because its log has them before the change that caused them.
+   */
+  storeReservations(latest: () => readonly Reservation[] | null, onDone: () => void): void {
+    this.#unproposed = latest;
+    this.#proposeReservations();
+    if (this.#core.isReplicated) {
+      onDone();
+    } else {
+      this.whenDurable(onDone);
+    }
+  }
+
+  /** The entry also replaces the positions, so it must repeat the latest ones. */
+  #proposeReservations(): void {
+    const positions = this.#unproposed && this.#proposedState();
+    if (positions !== null) {
+      const reservations = this.#unproposed?.() ?? null;
+      this.#unproposed = null;
+      if (reservations !== null) {
+        this.#core.propose({ kind: "origins", state: withReservations(positions, reservations) });
+      }
+    }
+  }
+
+  /** Returns null while the positions are unknown. */
+  #proposedState(): readonly unknown[] | null {
+    const { sources, metadata } = this.#core.config;
+    if (!this.#isStarted || isMigrationCopy(metadata)) {
+      return null;
+    }
+    const running = this.#mirror?.proposedState ?? this.#positions?.proposedState;
+    return running ?? (sources.length === 0 ? this.#openJournal().state : null);
   }
 
   /** Returns null if the stream is not a mirror. */
@@ -67,6 +120,7 @@ export class Origins {
     this.#isStarted = true;
     this.#takeMigrated(this.#core.config);
     this.#startMissing(this.#core.config);
+    this.#proposeReservations();
   }
 
   /**
@@ -124,17 +178,24 @@ export class Origins {
   state(): readonly unknown[] | null {
     const { mirror, sources, metadata } = this.#core.config;
     if (sources.length > 0) {
-      return this.#openPositions().state;
+      return keepingReservations(this.#openPositions().state, this.#openJournal().state);
     }
-    return mirror === null && !isMigrationCopy(metadata) ? null : this.#openJournal().state;
+    const isEmpty = mirror === null && !isMigrationCopy(metadata) && this.reservations.length === 0;
+    return isEmpty ? null : this.#openJournal().state;
   }
 
   /**
-   * The positions that the stored messages may not show, as the JSON of `BackedUpOrigins`.
-   * Undefined if there are none. `withHistory` adds the history of an empty mirror, which has no
-   * messages by which to recognize its origin.
+   * The reserved filters, and the positions that the stored messages may not show, as the JSON of
+   * `BackedUpOrigins`. Undefined if there are none. `withHistory` adds the history of an empty
+   * mirror, which has no messages by which to recognize its origin.
    */
   backedUp(withHistory = false): object | undefined {
+    const positions = this.#backedUpPositions(withHistory);
+    const patterns = reservedPatterns(this.#journal?.state ?? [], this.#core.clock.wallMillis());
+    return patterns.length === 0 ? positions : { ...positions, reserved_filters: patterns };
+  }
+
+  #backedUpPositions(withHistory: boolean): object | undefined {
     const { config, store } = this.#core;
     if (config.mirror !== null) {
       const stored = positionIn(this.#openJournal().state);
@@ -212,6 +273,7 @@ export class Origins {
     }
     this.#takeMigrated(current);
     this.#startMissing(current);
+    this.#proposeReservations();
   }
 
   /**

@@ -92,6 +92,11 @@ export class SourcePositions {
     return positionsState(this.#positions, this.#core.store.state.lastSequence);
   }
 
+  /** Like `state`, but including the proposed entries. Null unless `isRecovered`. */
+  get proposedState(): readonly unknown[] | null {
+    return this.#ahead && positionsState(this.#ahead, this.#core.view.lastSequence);
+  }
+
   /**
    * Recovers the positions of these sources. `streamOf` maps an index name to the name that older
    * headers use. Returns false if a read failed; the next call continues from there.

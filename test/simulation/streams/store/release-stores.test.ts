@@ -21,7 +21,7 @@ import {
 import { store as killed } from "../../../support/release-stores/a1602891-queues.ts";
 import { store as withFilters } from "../../../support/release-stores/a1602891-sources.ts";
 import { store as standalone } from "../../../support/release-stores/fae3a15.ts";
-import { purging, reserving } from "../../../support/release-stores/fedf8d0f-files.ts";
+import { purging } from "../../../support/release-stores/fedf8d0f-files.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
 import { untilHealthy } from "../support/server-health.ts";
@@ -268,22 +268,5 @@ test("the erasure of a purge that commit fedf8d0f began is completed", async () 
     expect(filesWith(cluster, 0, "secret")).toEqual([]);
     expect(filesOf(cluster, 0, /\/purged$/).size).toBe(0);
     expect(await untilReplicasAgree(cluster, "S")).toMatchObject([{ sequence: 3, body: "kept" }]);
-  });
-});
-
-test("a filter that commit fedf8d0f reserved keeps its jobs until the stored time", async () => {
-  const cluster = new StreamCluster(1, []);
-  // The server starts a minute before the reservation's hour ends.
-  await unpack(cluster, { ...reserving, writtenMillis: reserving.writtenMillis + 58 * 60_000 });
-  cluster.start(0, { cluster: null });
-  await cluster.play(async () => {
-    const jobs = async (name: string): Promise<readonly string[]> =>
-      (await untilReplicasAgree(cluster, name)).map(({ body }) => body);
-    await publish(cluster, 0, "a", ["reserved"]);
-    await publish(cluster, 0, "b", ["other"]);
-    await cluster.pause(40_000);
-    expect([await jobs("Q"), await jobs("M")]).toEqual([["reserved"], ["reserved", "other"]]);
-    await cluster.pause(30_000);
-    expect(await jobs("Q")).toEqual([]);
   });
 });

@@ -3,6 +3,7 @@
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { presentIn } from "../../../support/sequences/stream-steps.ts";
+import { ip } from "../../cluster/configured-servers.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { CopySites, edge, range } from "../support/copy-sites.ts";
 
@@ -247,7 +248,7 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
     expect(await queue.stored()).toEqual([]);
   });
 
-  test.each(breaksOf(replicas).filter(([name]) => name !== "a restore"))(
+  test.each(breaksOf(replicas))(
     "a recreated worker gets the jobs that arrived without it, after %s",
     async (_, disturb) => {
       const queue = await Queue.of(replicas, { filter_subject: "s.ü" });
@@ -264,6 +265,33 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
       expect(await queue.stored()).toEqual([]);
     },
   );
+
+  describe.each([
+    ["publishers", { subjects: ["s.>"] }],
+    ["a source", { subjects: [], sources: [{ name: "IN" }] }],
+    ["a mirror", { subjects: [], mirror: { name: "IN" } }],
+  ])("that is fed by %s", (feed, stream) => {
+    test.each(breaksOf(replicas))(
+      "the first copy drains no job of a worker that left before %s",
+      async (_, disturb) => {
+        const queue = new Queue(await CopySites.of(replicas));
+        const { sites } = queue;
+        if (feed !== "publishers") {
+          await sites.create("IN", { subjects: ["s.>"] });
+        }
+        await sites.create("S", { retention: "workqueue", ...stream });
+        await queue.putWorker({ filter_subject: "s.ü" });
+        await sites.write(2, "üb", 0, 3000);
+        await sites.api("CONSUMER.DELETE.S.W");
+        await sites.write(2, "üb", 0, 3000);
+        await disturb(sites);
+        await sites.settle();
+        await queue.addArchive();
+        await sites.write(2, "üb", 0, 3000);
+        expect([await queue.stored(), await queue.stored("A")]).toEqual([[1, 3, 5], range(1, 6)]);
+      },
+    );
+  });
 
   test("a subject that passes from one worker to another loses no job to a new copy", async () => {
     const queue = await Queue.of(replicas, { filter_subjects: ["s.a", "s.b"] });
@@ -469,6 +497,32 @@ test("a copy drains the jobs an hour after their worker has gone, even across a 
   await sites.run(60_000);
   await sites.write(1, "a", 0, 3000);
   expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 3)]);
+});
+
+test("the hour begins again when an old backup is restored, and then ends", async () => {
+  const queue = await Queue.of(1);
+  const { sites } = queue;
+  await sites.api("CONSUMER.DELETE.S.W");
+  await sites.write(2, "a");
+  const backup = await sites.backUp();
+  await sites.run(61 * 60_000);
+  await sites.restore(backup);
+  await queue.addArchive();
+  await sites.run(30 * 60_000);
+  await queue.expectToKeep([1, 2]);
+  await sites.run(31 * 60_000);
+  expect(await queue.stored()).toEqual([]);
+});
+
+test("workers can be deleted although their reservations cannot be written", async () => {
+  const queue = await Queue.of(1, { filter_subject: "s.a" });
+  const { sites } = queue;
+  await queue.putWorker({ filter_subject: "s.b" }, "NEXT");
+  sites.simulation.machine(ip(0)).disk.fault = (action, path): string | null =>
+    action === "write" && path.includes("/S/origins.") ? "EIO" : null;
+  for (const name of ["W", "NEXT"]) {
+    expect(await sites.api(`CONSUMER.DELETE.S.${name}`)).toMatchObject({ success: true });
+  }
 });
 
 test("a queue reserves all subjects after more workers have gone than it can list", async () => {
