@@ -3,6 +3,7 @@
 // generated them.
 
 import { expect, spyOn, test } from "bun:test";
+import { reserving } from "../../../support/release-stores/0c232015-files.ts";
 import { store as clustered } from "../../../support/release-stores/6f5ed1f.ts";
 import { store as queued } from "../../../support/release-stores/7b1b5277-queues.ts";
 import { store as edited } from "../../../support/release-stores/8ef10403.ts";
@@ -268,5 +269,22 @@ test("the erasure of a purge that commit fedf8d0f began is completed", async () 
     expect(filesWith(cluster, 0, "secret")).toEqual([]);
     expect(filesOf(cluster, 0, /\/purged$/).size).toBe(0);
     expect(await untilReplicasAgree(cluster, "S")).toMatchObject([{ sequence: 3, body: "kept" }]);
+  });
+});
+
+test("a filter that commit 0c232015 reserved keeps its jobs until the stored time", async () => {
+  const cluster = new StreamCluster(1, []);
+  // The server starts a minute before the reservation's hour ends.
+  await unpack(cluster, { ...reserving, writtenMillis: reserving.writtenMillis + 58 * 60_000 });
+  cluster.start(0, { cluster: null });
+  await cluster.play(async () => {
+    const jobs = async (name: string): Promise<readonly string[]> =>
+      (await untilReplicasAgree(cluster, name)).map(({ body }) => body);
+    await publish(cluster, 0, "a", ["reserved"]);
+    await publish(cluster, 0, "b", ["other"]);
+    await cluster.pause(40_000);
+    expect([await jobs("Q"), await jobs("M")]).toEqual([["reserved"], ["reserved", "other"]]);
+    await cluster.pause(30_000);
+    expect(await jobs("Q")).toEqual([]);
   });
 });
