@@ -527,7 +527,7 @@ export class LocalReplicas implements ReplicaHost {
   eraseUnassigned(account: string, stream: string, onDone: () => void): boolean {
     const replica = this.unreplicated(account, stream) && this.#registry.named({ account, stream });
     if (replica !== null) {
-      this.erase(replica.id, onDone, true);
+      this.#eraseNow(replica.id, onDone, true);
     }
     return replica !== null;
   }
@@ -538,6 +538,15 @@ export class LocalReplicas implements ReplicaHost {
    * cannot be removed. For `isDeleted`, see `Stores.removeStream`.
    */
   erase(id: ReplicaId, onDone: () => void, isDeleted: boolean): void {
+    if (isDeleted && isOnlyCopy(this.#deps, id)) {
+      // Entries that this server has not received yet may create the stream again.
+      this.#deps.service().meta.currency.whenUpToDate(() => this.#eraseNow(id, onDone, isDeleted));
+    } else {
+      this.#eraseNow(id, onDone, isDeleted);
+    }
+  }
+
+  #eraseNow(id: ReplicaId, onDone: () => void, isDeleted: boolean): void {
     const registry = this.#registry;
     const { storage, accountDeps, markers } = registry.deps;
     registry.endHold(id);
@@ -550,6 +559,12 @@ export class LocalReplicas implements ReplicaHost {
     if (!isDeleted && isOnlyCopy(this.#deps, id)) {
       keepOnlyCopy(registry, id, onDone);
       return;
+    }
+    if (replica !== null && isIdle(replica.state) && isDeleted) {
+      const eraseRest = (): void => this.#eraseNow(id, onDone, isDeleted);
+      if (this.unassigned.keepLateMessages(replica, replica.state.local, eraseRest)) {
+        return;
+      }
     }
     const isUnreplicated =
       replica !== null && "local" in replica.state && !("replicated" in replica.state);

@@ -2,6 +2,7 @@
 // group. It starts those that are still assigned, reports unknown ones to the meta leader, and sets
 // aside those whose name another stream has.
 
+import { nanosPerMicro } from "../../../base/time-units.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import { equivalentStreamConfig } from "../../assets/account-checks.ts";
@@ -34,6 +35,8 @@ const maxReportsPerPass = 1000;
  * its name.
  */
 const maxNameClashes = 3;
+/** The clock of this server may be this far ahead of the meta leader's. */
+const maxClockSkewMicros = 1_000_000;
 const groupSuffixLength = 8;
 
 export class UnassignedStreams {
@@ -215,22 +218,64 @@ export class UnassignedStreams {
       return;
     }
     if (++replica.nameClashes >= maxNameClashes) {
-      void this.#setAside(replica, state.local, isSame);
+      void this.#setAsideClashing(replica, state.local, isSame);
     }
   }
 
-  /** Stops serving the stream, and keeps its files where a standalone server can open them. */
-  async #setAside(replica: Replica, local: AccountStream, isSame: boolean): Promise<void> {
+  async #setAsideClashing(replica: Replica, local: AccountStream, isSame: boolean): Promise<void> {
+    const isUnusedCopy = isSame && isUnused(local);
+    const cause = isSame
+      ? "the cluster has another copy of it, because this store was cloned or was replaced while it was away"
+      : "the cluster has a different stream with the same name";
+    const reason = await this.#setAside(replica, local, cause);
+    if (!isUnusedCopy) {
+      this.failures.push({ ...replica.location, consumer: "", reason, isOfName: true });
+    }
+    this.#registry.settle(replica, null);
+  }
+
+  /**
+   * Sets a deleted stream aside if it has stored messages since the cluster created another of its
+   * name, which a server that is cut off cannot know. Returns false if the stream may be erased.
+   * Calls `onMoved` unless its files stay in place.
+   */
+  keepLateMessages(replica: Replica, local: AccountStream, onMoved: () => void): boolean {
+    const { id, location } = replica;
+    const { config, store } = local.access;
+    const placed = this.#deps.service().meta.state?.find(location.account, location.stream);
+    const createdNanos = placed && descriptionOf(placed.stream)?.createdNanos;
+    if (createdNanos === undefined || local.stream === null || config.storage !== "file") {
+      return false;
+    }
+    const { messages, lastTimeMicros } = store.state;
+    const isLate = lastTimeMicros - Number(createdNanos) / nanosPerMicro > maxClockSkewMicros;
+    // A migrated stream inherits its creation time.
+    if (messages === 0 || !isLate || createdNanos <= local.access.createdNanos) {
+      return false;
+    }
+    const cause =
+      "it was deleted and created again while this server was cut off, and the new stream lacks the messages that this server has acknowledged since";
+    void this.#setAside(replica, local, cause).then(() => {
+      this.#registry.settle(replica, null);
+      if (this.#deps.markers.locationOf(id) === null) {
+        onMoved();
+      }
+    });
+    return true;
+  }
+
+  /**
+   * Stops serving the stream, and keeps its files where a standalone server can open them. Resolves
+   * to the logged reason.
+   */
+  async #setAside(replica: Replica, local: AccountStream, cause: string): Promise<string> {
     const { accountDeps, markers } = this.#deps;
     const { log, stores } = accountDeps;
     const { id, account, location } = replica;
     const directory = `${this.#deps.directory}/aside/${id}`;
-    const isUnusedCopy = isSame && isUnused(local);
     replica.state = { kind: "erasing" };
     await account.host.close(local, "shutdown");
-    let reason = isSame
-      ? "the cluster has another copy of it, because this store was cloned or was replaced while it was away"
-      : "the cluster has a different stream with the same name";
+    let reason = cause;
     if (local.access.config.storage === "memory") {
       reason += ", and the local stream was in memory";
     } else {
@@ -248,9 +293,6 @@ export class UnassignedStreams {
     log.error(
       `JetStream stream '${location.account} > ${location.stream}' is not served: ${reason}`,
     );
-    if (!isUnusedCopy) {
-      this.failures.push({ ...location, consumer: "", reason, isOfName: true });
-    }
-    this.#registry.settle(replica, null);
+    return reason;
   }
 }

@@ -280,6 +280,56 @@ test("a stream that was deleted while its server was down does not come back", a
   });
 }, 60_000);
 
+test.each([
+  ["acknowledged after it was created again are set aside", 2, false],
+  ["acknowledged after it was created again are set aside after a restart", 2, true],
+  ["from before it was created again are erased", 0, false],
+])(
+  "a cut-off server's messages of a deleted stream %s",
+  async (_, late, restarts) => {
+    const cluster = new StreamCluster(5);
+    await cluster.play(async () => {
+      await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
+      const cut = cluster.at((await infoOf(cluster, 1, () => true)).cluster.leader);
+      const other = (cut + 1) % 3;
+      cluster.moveAway([cut], { roundTripMillis: 50, bitsPerSecond: 10_000_000 });
+      cluster.cutOff(cut);
+      await cluster.pause(10_000);
+      await publish(cluster, cut, 0, 3);
+      await cluster.ask(other, "$JS.API.STREAM.DELETE.S", "", success);
+      // The deletion and the creation are far apart in the meta log.
+      for (let next = 0; next < 5; next++) {
+        const filler = { name: `F${next}`, metadata: { text: "x".repeat(100_000) } };
+        await cluster.ask(other, `$JS.API.STREAM.CREATE.F${next}`, filler, success);
+      }
+      await cluster.ask(other, "$JS.API.STREAM.CREATE.S", stream, success);
+      await cluster.pause(2000);
+      await publish(cluster, cut, 3, 3 + late);
+      if (restarts) {
+        cluster.kill(cut);
+        cluster.start(cut);
+      }
+      cluster.simulation.network.healAll();
+      await infoOf(cluster, cut, ({ state }) => state.messages === 0);
+      await publish(cluster, cut, 0, 1);
+      await cluster.pause(5000);
+      expect((await infoOf(cluster, other, () => true)).state.messages).toBe(1);
+      const { disk } = cluster.simulation.machine(`10.0.0.${cut + 1}`);
+      const aside = "/data/jetstream-cluster/aside";
+      expect(disk.exists(aside)).toBe(late > 0);
+      if (late > 0) {
+        const storeDir = `${aside}/${disk.list(aside)[0]}`;
+        await cluster.stop(cut);
+        cluster.kill(cut);
+        const { jetStream } = cluster.options(cut);
+        cluster.start(cut, { cluster: null, jetStream: { ...jetStream, storeDir } });
+        expect((await infoOf(cluster, cut, () => true)).state.messages).toBe(3 + late);
+      }
+    });
+  },
+  60_000,
+);
+
 test("a stream's name can be reused immediately after deletion", async () => {
   const cluster = new StreamCluster(7, []);
   await cluster.play(async () => {
