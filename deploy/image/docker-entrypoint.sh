@@ -15,6 +15,13 @@ is_supplied() {
   fi
 }
 
+# The official images store streams in /tmp/nats, so a volume at /tmp may be meant for them. Midge
+# keeps its default store in a TMPDIR that differs from the system's.
+if [ "${TMPDIR:-/tmp}" = /tmp ] && [ ! -d /data/jetstream ] && [ -w /tmp ] && mountpoint -q /tmp &&
+  [ "$(stat --file-system --format=%T /tmp)" != tmpfs ]; then
+  export TMPDIR=/tmp/.
+fi
+
 # Streams go to the volume /data, unless a setting names a directory or the temporary directory may
 # be a volume itself. A later --default_store_dir replaces this one.
 store=(--default_store_dir /data)

@@ -72,6 +72,19 @@ describe.skipIf(!canRunContainers)("the image", () => {
     });
   });
 
+  // Docker's build cannot mount anything. Here, ramfs takes the place of a volume.
+  test.skipIf(process.env["MIDGE_IMAGE"] !== undefined).each<[Variant, string[], string, string]>([
+    ["nonroot", plain, "ramfs", "/tmp/nats"],
+    ["root", ["env", "HOME=/etc", "nats-server", ...plain], "ramfs", "/tmp/nats"],
+    ["nonroot", plain, "tmpfs", "/data"],
+  ])("as %s with %j and %s at /tmp stores streams in %s", async (variant, command, type, path) => {
+    const setup = `mount -t ${type} none /tmp; chmod 1777 /tmp`;
+    await using container = new Container(variant, command, setup);
+    expect(await varz(container)).toMatchObject({
+      jetstream: { config: { store_dir: `${path}/jetstream` } },
+    });
+  });
+
   const mounted = write("/etc/nats/nats-server.conf", secured);
   test.each([
     ["is private", `${mounted} chmod 600 /etc/nats/*`, "chown -R 4222"],
