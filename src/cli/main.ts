@@ -221,6 +221,7 @@ async function serve(flags: Flags): Promise<number> {
   }
   host.disk.queuesChanges = true;
   loneClient.isEnabled = loaded.options.cluster === null;
+  host.disk.predecessorWaitMillis = maxLockWaitMillis;
   if (loaded.options.cluster !== null && system.isLinux) {
     host.disk.lockOptions = { isUntilExit: true, waitMillis: maxLockWaitMillis };
   }
@@ -237,6 +238,7 @@ async function serve(flags: Flags): Promise<number> {
   }
   // A reload that enables JetStream must not block the clients.
   host.disk.lockOptions = { ...host.disk.lockOptions, waitMillis: 0 };
+  host.disk.predecessorWaitMillis = 0;
   return server.whenStopped;
 }
 

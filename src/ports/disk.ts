@@ -69,9 +69,10 @@ export interface Disk {
   removeInBackground(path: string, onDone: (failure: DiskError | null) => void): void;
   /**
    * The lock lasts until disposed or the process ends. Throws DiskError, code EWOULDBLOCK when
-   * another process owns it.
+   * another process owns it. `isOfPredecessor` says that such a process is probably stopping, so
+   * that a starting server may wait for it.
    */
-  lock(path: string): FileLock;
+  lock(path: string, isOfPredecessor?: boolean): FileLock;
   /** Measures the volume that contains the path. On a network volume, this can take seconds. */
   space(path: string): DiskSpace;
   /** Like `space`, in the background. The result is null after a failure. */

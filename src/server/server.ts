@@ -297,6 +297,7 @@ export class Server implements RunningState {
       await this.services.stop();
       throw failure;
     }
+    this.jetStream.confirmStart();
     this.host.log.notice("Server is ready");
   }
 

@@ -49,6 +49,12 @@ function storeOf(server: ServerProcess): string | undefined {
   return /Store Directory: "(.*)\/jetstream"/.exec(server.log())?.[1];
 }
 
+/** How often all processes have opened the file. */
+function descriptorsOf(path: string): number {
+  const { stdout } = Bun.spawnSync(["sh", "-c", 'find /proc/[0-9]*/fd -lname "$1"', "sh", path]);
+  return stdout.toString().split("\n").length - 1;
+}
+
 async function create({ port }: ServerProcess, name: string): Promise<void> {
   using js = await RawJetStream.open(port);
   await js.addStream({ name, subjects: [name] });
@@ -131,6 +137,46 @@ test.each(["shared", "own"])(
     await former.exited();
     expect(await streamsOf(await machine.start(port))).toEqual(["S"]);
   },
+);
+
+test("a start that fails beside another server leaves its address with the default store", async () => {
+  await using machine = new Machine();
+  const port = freePort();
+  // Like the previous release, a server with `store_dir` does not lock its address.
+  const former = await machine.start(port, `jetstream { store_dir: "${machine.state}" }`);
+  await create(former, "S");
+  await expect(machine.start(port)).rejects.toThrow("already in use");
+  await stop(former);
+  expect(await streamsOf(await machine.start(port))).toEqual(["S"]);
+}, 30_000);
+
+// Only /proc shows that a process is waiting for a lock.
+test.skipIf(process.platform !== "linux").each(["standalone", "clustered"])(
+  "a %s server waits for its stopping predecessor, and then locks its address against the next",
+  async (kind) => {
+    await using machine = new Machine();
+    const [port = 0, route = 0] = freePorts(2);
+    const cluster = `server_name: n, cluster { name: c, listen: "127.0.0.1:${route}" }`;
+    const config = `lame_duck_grace_period: "100s"\n${kind === "clustered" ? cluster : ""}`;
+    const former = await machine.start(port, config);
+    const lock = `${machine.state}/server-127.0.0.1-${port}.lock`;
+    former.signal("SIGSTOP");
+    former.signal("SIGTERM");
+    const starting = machine.start(port, config);
+    await waitUntil("the successor", () => descriptorsOf(lock) > 1).finally(() =>
+      former.signal("SIGCONT"),
+    );
+    const successor = await starting;
+    expect(storeOf(successor)).toBe(machine.state);
+    using _client = await RawJetStream.open(port);
+    successor.signal("SIGUSR2");
+    await waitUntil("lame duck mode", () => successor.log().includes("Entering lame duck mode"));
+    await expect(machine.start(port, config)).rejects.toThrow(
+      `in use by another server on 127.0.0.1:${port}`,
+    );
+    successor.signal("SIGKILL");
+  },
+  60_000,
 );
 
 test("a restart of JetStream keeps its store, although one has appeared in the home", async () => {

@@ -107,6 +107,8 @@ export class BunDisk implements Disk {
   queuesChanges = false;
   /** Set by the executable in a cluster. */
   lockOptions: LockOptions = {};
+  /** How long to block for a lock that this server's predecessor has. */
+  predecessorWaitMillis = 0;
   /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
   #prefetches: Promise<void> = Promise.resolve();
   readonly syncsReachDisk: boolean = syncsReachDisk();
@@ -249,8 +251,9 @@ export class BunDisk implements Disk {
     );
   }
 
-  lock(path: string): FileLock {
-    return this.#limit.within(() => new BunFileLock(path, this.lockOptions));
+  lock(path: string, isOfPredecessor = false): FileLock {
+    const options = isOfPredecessor ? { waitMillis: this.predecessorWaitMillis } : this.lockOptions;
+    return this.#limit.within(() => new BunFileLock(path, options));
   }
 
   space(path: string): DiskSpace {

@@ -18,7 +18,7 @@ export interface LockOptions {
   readonly waitMillis?: number;
 }
 
-/** How long a starting clustered server waits for a killed process to release the store's lock. */
+/** How long a starting server waits for its predecessor to release a lock. */
 export const maxLockWaitMillis = 3000;
 const retryMillis = 10;
 
