@@ -19,6 +19,7 @@ import type { BackupApi } from "./backup-api.ts";
 
 /** All concurrent transfers together stay well below a server's default `max_pending`. */
 const windowBytes: number = 4 * 1024 * 1024;
+const maxChunkBytes: number = 128 * 1024;
 /** A tiered stream may wait this long for a download, and then reports the failure itself. */
 const tieredSilenceMillis = 35_000;
 const silenceMillis = 10_000;
@@ -176,7 +177,13 @@ export async function downloadSnapshot(api: BackupApi, wanted: SnapshotRequest):
     }),
   );
   const { stream, hasConsumers, pause } = wanted;
-  const body = { deliver_subject: inbox, no_consumers: !hasConsumers, window_size: windowBytes };
+  const body = {
+    deliver_subject: inbox,
+    no_consumers: !hasConsumers,
+    // The client's server would close the link of a leaf node that sends it a larger chunk.
+    chunk_size: Math.min(maxChunkBytes, client.maxPayload),
+    window_size: windowBytes,
+  };
   const reply = new Fields(await api.request(`STREAM.SNAPSHOT.${stream}`, body, headersOf(wanted)));
   const isExtended = reply.boolean(snapshotExtensionField, false);
   if (pause !== undefined && !isExtended) {

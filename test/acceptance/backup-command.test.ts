@@ -118,6 +118,22 @@ test(
 );
 
 test(
+  "the chunks from a leaf node fit the smaller max_payload of the hub",
+  async () => {
+    await using pair = await startLeafnodePair({
+      hubConfig: "max_payload: 64KB",
+      leafConfig: "jetstream { store_dir: js, domain: edge }",
+    });
+    const bucket = await new Kvm(pair.atLeaf).create("b");
+    for (let key = 0; key < 4; key++) {
+      await bucket.put(`${key}`, crypto.getRandomValues(new Uint8Array(50_000)));
+    }
+    await commandAt(pair.hub, "--js-domain=edge")("create");
+  },
+  limitMillis,
+);
+
+test(
   "the copy of an object store is an object store",
   async () => {
     await using running = await startJetStream();
