@@ -199,14 +199,14 @@ export class ProjectedMessages {
   }
 
   /**
-   * Returns false if the message is not present or is damaged. `knownSubject` saves looking its
-   * subject up again.
+   * Returns false if the message is not present. One that turns out to be damaged is removed too,
+   * because the other replicas have it. `knownSubject` saves looking its subject up again.
    */
   remove(sequence: number, knownSubject: TextBytes | null = null): boolean {
-    const cost = this.isPresent(sequence) ? this.costOf(sequence) : 0;
-    if (cost === 0) {
+    if (!this.isPresent(sequence)) {
       return false;
     }
+    const cost = this.costOf(sequence);
     if (sequence > this.#lastStored) {
       this.#rows.removed(this.#rows.rowFrom(sequence));
       this.#proposedMessages--;
@@ -222,16 +222,19 @@ export class ProjectedMessages {
     return true;
   }
 
-  /** Subtracts the stored message that `costOf` has just read from the totals. */
+  /**
+   * Subtracts the stored message that `costOf` has just read from the totals. A damaged one has no
+   * readable subject, and counts as one of average size.
+   */
   #uncountStored(cost: number, knownSubject: TextBytes | null): void {
-    if (this.countsSubjects) {
+    if (this.countsSubjects && (cost > 0 || knownSubject !== null)) {
       const { bytes, subjectStart, subjectLength } = this.#message;
       const name = knownSubject ?? this.#removedSubject.copy(bytes, subjectStart, subjectLength);
       const subject = this.#rows.subjectOf(name);
       this.#storedCounts[subject] = (this.#storedCounts[subject] ?? 0) - 1;
     }
+    this.#storedBytes -= cost || Math.ceil(this.#storedBytes / Math.max(1, this.#storedMessages));
     this.#storedMessages--;
-    this.#storedBytes -= cost;
   }
 
   #addDraft(draft: MessageDraft, isKept: boolean): void {

@@ -96,3 +96,15 @@ test.each([
     );
   });
 });
+
+test("a lowered limit evicts past a damaged message, and no further", async () => {
+  const cluster = new StreamCluster(44);
+  await cluster.play(async () => {
+    await damage(cluster, "message-2");
+    const info = async () => JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", done));
+    const { config } = await info();
+    await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...config, max_msgs: 2 }, done);
+    await cluster.pause(5000);
+    expect((await info()).state).toMatchObject({ messages: 2, first_seq: 5 });
+  });
+});
