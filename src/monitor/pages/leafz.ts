@@ -8,6 +8,8 @@ import type { LeafnodeRecord, ServerView } from "../server-view.ts";
 import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
 
 const scanBatchSize = 100;
+/** Listing this many without their subscriptions takes about a millisecond, and more in steps. */
+const maxLeafnodesAtOnce = 500;
 
 export interface LeafzOptions {
   readonly subscriptions: SubscriptionListing;
@@ -16,20 +18,26 @@ export interface LeafzOptions {
 }
 
 export function leafz(view: ServerView, options: LeafzOptions): object {
-  return new GradualValue(() => pageOf(view, options));
+  if (options.subscriptions !== "none" || view.leafnodeCount() > maxLeafnodesAtOnce) {
+    return new GradualValue(() => gradualPageOf(view, options));
+  }
+  const leafs = Array.from(view.leafnodes(options.account), (leafnode) =>
+    leafnodeBody(view, leafnode, options),
+  );
+  return pageOf(view, leafs.length, leafs);
 }
 
-function* pageOf(view: ServerView, options: LeafzOptions): Gradual<object> {
+function* gradualPageOf(view: ServerView, options: LeafzOptions): Gradual<object> {
   const listed: LeafnodeRecord[] = [];
   yield* forEachInBatches(view.leafnodes(options.account), scanBatchSize, (one) =>
     listed.push(one),
   );
-  return {
-    server_id: view.identity().id,
-    now: goTime(view.nowNanos()),
-    leafnodes: listed.length,
-    leafs: new GradualList(listed, (leafnode) => leafnodeBody(view, leafnode, options)),
-  };
+  const leafs = new GradualList(listed, (leafnode) => leafnodeBody(view, leafnode, options));
+  return pageOf(view, listed.length, leafs);
+}
+
+function pageOf(view: ServerView, leafnodes: number, leafs: object): object {
+  return { server_id: view.identity().id, now: goTime(view.nowNanos()), leafnodes, leafs };
 }
 
 function leafnodeBody(

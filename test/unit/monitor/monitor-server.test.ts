@@ -2,7 +2,9 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import type { ConnectionRecord } from "../../../src/broker/connection/connection-record.ts";
 import { defaultLeafnodeRemote } from "../../../src/config/options/leafnode-options.ts";
 import { defaultOptions } from "../../../src/config/options/options.ts";
+import { isGradual } from "../../../src/formats/gradual-json.ts";
 import { MonitorServer } from "../../../src/monitor/monitor-server.ts";
+import { leafz } from "../../../src/monitor/pages/leafz.ts";
 import type { HttpResponse } from "../../../src/ports/http.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import { connectionOf, FakeView, noInterest, nowText } from "./fake-view.ts";
@@ -350,4 +352,19 @@ test("/gatewayz shows the TLS version and cipher suite of a connection", () => {
     tls_version: "1.3",
     tls_cipher_suite: "TLS_AES_128_GCM_SHA256",
   });
+});
+
+test.each([
+  [500, true],
+  [501, false],
+])("/leafz with %d leaf nodes is written at once: %p", (count, isAtOnce) => {
+  view.leafnodeRecords = Array.from({ length: count }, (_, at) => ({
+    connection: connectionOf(at + 1),
+    isSpoke: false,
+    isIsolated: false,
+    compression: "off",
+  }));
+  expect(isGradual(leafz(view, { subscriptions: "none", account: "" }))).toBe(!isAtOnce);
+  const { leafnodes, leafs } = JSON.parse(get("/leafz").body);
+  expect([leafnodes, leafs.length, leafs.at(-1).id]).toEqual([count, count, count]);
 });
