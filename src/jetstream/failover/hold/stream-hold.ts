@@ -127,6 +127,7 @@ export class StreamHold implements Backlog {
   #waitedMillis = 0;
   #limitMillis: number;
   #hasLeaderFailed = false;
+  #mayHaveGets = false;
 
   constructor(
     deps: HoldingDeps,
@@ -238,10 +239,28 @@ export class StreamHold implements Backlog {
   /** Any replica or mirror may serve a direct get, so gets are held only if there is none. */
   #holdUnservedGets(): void {
     const { stream, scope } = this.spec;
-    const patterns = getPatternsOf(stream);
-    const isServed = (): boolean => this.#client.hasListener(patterns[0] ?? "", reservedQueue);
-    if (scope === "mesh" && stream.allowsDirect && (this.isReopening || !isServed())) {
-      this.#gates.open("get", patterns);
+    if (scope === "mesh" && stream.allowsDirect && (this.isReopening || !this.#hasGetListener)) {
+      this.#gates.open("get", getPatternsOf(stream));
+    }
+  }
+
+  /** An open gate counts as a listener. */
+  get #hasGetListener(): boolean {
+    return this.#client.hasListener(getPatternsOf(this.spec.stream)[0] ?? "", reservedQueue);
+  }
+
+  /** A mirror subscribes to its origin's gets only after the origin's server has gone. */
+  #releaseServedGets(): void {
+    this.#gates.close("get");
+    if (this.#hasGetListener) {
+      this.#mayHaveGets = false;
+      const all = this.#takeAll();
+      this.addAll(all.filter(({ kind }) => kind !== "get"));
+      for (const held of all) {
+        if (held.kind === "get" && this.#release(held) === 0) {
+          this.#sendNoResponders(held.message);
+        }
+      }
     }
   }
 
@@ -323,6 +342,7 @@ export class StreamHold implements Backlog {
       this.#refuse(kind, message);
       return;
     }
+    this.#mayHaveGets ||= kind === "get";
     const isRepeated = message.sentMillis !== undefined;
     if (kind === "ack" && (this.#hasLeaderFailed || isRepeated)) {
       this.#urgentAcks.add(held);
@@ -397,6 +417,9 @@ export class StreamHold implements Backlog {
       }
       this.#drainSlice();
     } else if (this.#waitedMillis < this.#limitMillis) {
+      if (this.#mayHaveGets) {
+        this.#releaseServedGets();
+      }
       this.#holdUnservedGets();
     } else {
       this.#onTimeLimit();

@@ -86,6 +86,19 @@ test.each(["kill", "stop"] as const)(
   },
 );
 
+test.each(["kill", "stop"] as const)(
+  "the mirror serves a get that was held since a %s of the origin's server",
+  async (ending) => {
+    const cluster = new StreamCluster(3);
+    await cluster.play(async () => {
+      await addStreams(cluster, 1, 3);
+      await cluster[ending](await leaderOf(cluster, "S"));
+      const replies = await Promise.all(cluster.alive.map((at) => get(cluster, at)));
+      expect(replies).toEqual(["M first", "M first"]);
+    });
+  },
+);
+
 test("a mirror beside a cut-off replica of its origin returns no outdated value", async () => {
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {
