@@ -86,7 +86,7 @@ export function planOf(
   const first = changes.flatMap(
     (change) => firstParts.get(change) ?? (postponed.has(change) ? [] : change),
   );
-  const readersOf = readersIn(changes, copies, firstParts);
+  const readersOf = readersIn(changes, definitions, copies, firstParts);
   const stepwise = createdInSteps(changes, definitions).difference(createOnly);
   const isInSteps = (change: Change): boolean =>
     change.kind === "missing"
@@ -101,16 +101,18 @@ export function planOf(
     list
       .filter((change) => isInSteps(change) && copies.has(change.definition.stream) === isOrigin)
       .map((change) => ({ change, ...readersOf(change) }));
-  const rounds = [...roundsOf(first, queuesIn(definitions))].flatMap((round): Step[] => {
-    const stages = Map.groupBy(round.filter(needsWrite), stageOf);
-    return [
-      ...stageOrder.map(
-        (name) => ({ kind: "write", writes: stages.get(name)?.map(write) ?? [] }) as const,
-      ),
-      { kind: "complete", completions: completionsIn(round, false) },
-      { kind: "completeOnNatsServer", completions: completionsIn(round, true) },
-    ];
-  });
+  const rounds = [...roundsOf(first, namesWithRetention(definitions, "workqueue"))].flatMap(
+    (round): Step[] => {
+      const stages = Map.groupBy(round.filter(needsWrite), stageOf);
+      return [
+        ...stageOrder.map(
+          (name) => ({ kind: "write", writes: stages.get(name)?.map(write) ?? [] }) as const,
+        ),
+        { kind: "complete", completions: completionsIn(round, false) },
+        { kind: "completeOnNatsServer", completions: completionsIn(round, true) },
+      ];
+    },
+  );
   const openings = staged
     .filter(({ awaitsReaders }) => awaitsReaders)
     .map((update) => ({ update, ...readersOf(update.change) }));
@@ -182,8 +184,12 @@ function withSuccessors(write: Write, readersOf: (change: Change) => Readers): W
   return { ...write, successors: { consumers, copies: copies.filter(({ change }) => change) } };
 }
 
+/**
+ * A copy with interest retention keeps a message only for its own consumers, so those count too.
+ */
 function readersIn(
   changes: readonly Change[],
+  definitions: readonly Definition[],
   copies: ReadonlyMap<string, readonly string[]>,
   firstParts: ReadonlyMap<Change, Change>,
 ): (change: Change) => Readers {
@@ -196,8 +202,15 @@ function readersIn(
       )
       .map((change) => [change.definition.stream, change]),
   );
+  const interestStreams = namesWithRetention(definitions, "interest");
+  const withInterestCopies = (origin: string): readonly string[] => [
+    origin,
+    ...(copies.get(origin) ?? []).filter((copy) => interestStreams.has(copy)),
+  ];
   return ({ kind, definition: { stream: origin } }) => ({
-    consumers: (consumers.get(origin) ?? []).map((change) => firstParts.get(change) ?? change),
+    consumers: withInterestCopies(origin)
+      .flatMap((stream) => consumers.get(stream) ?? [])
+      .map((change) => firstParts.get(change) ?? change),
     copies: (copies.get(origin) ?? []).map((copy) => {
       const change = connecting.get(copy) ?? null;
       const isNew =
@@ -219,9 +232,12 @@ function* wavesOf(openings: readonly Opening[]): Generator<readonly Opening[]> {
   }
 }
 
-function queuesIn(definitions: readonly Definition[]): ReadonlySet<string> {
-  const queues = definitions.filter(({ given }) => given["retention"] === "workqueue");
-  return new Set(queues.map(({ stream }) => stream));
+function namesWithRetention(
+  definitions: readonly Definition[],
+  retention: string,
+): ReadonlySet<string> {
+  const streams = definitions.filter(({ given }) => given["retention"] === retention);
+  return new Set(streams.map(({ stream }) => stream));
 }
 
 /** An interrupted creation may lack only its completion. */

@@ -191,3 +191,16 @@ test.each(["subjects: [a]", "retention: limits"])(
     });
   },
 );
+
+test("an origin does not get a subject whose consumer on its interest copy was rejected", async () => {
+  const copy = "name: T, retention: interest, sources: [{ name: S }]";
+  const stored = `{ name: S, subjects: [a], retention: interest }, { ${copy} }`;
+  const wanted = `{ name: S, subjects: [a, b] }, { ${copy}, consumers: [{ name: c, filter_subject: b }] }`;
+  expect(await run(stored, wanted, { "CONSUMER.CREATE.T.c": invalid })).toMatchObject({
+    updates: [],
+    failures: [
+      "S: it does not get b yet, because it would discard messages without consumer T > c",
+      "T.c: rejected",
+    ],
+  });
+});

@@ -112,7 +112,7 @@ test.each<[name: string, stored: string, wanted: string, steps: string[]]>([
     "an origin gets its subject after a copy has got its source, which follows its consumer",
     "{ name: S, subjects: [a], retention: interest }, { name: T, retention: interest }",
     `{ name: S, subjects: [a, b] }, { name: T, ${fromS}, ${interest} }`,
-    ["create T.c", "open T if T.c", "open S if T"],
+    ["create T.c", "open T if T.c", "open S if T.c if T"],
   ],
   [
     "the workers of a queue precede its copy",
@@ -159,7 +159,7 @@ test.each<[name: string, stored: string, wanted: string, steps: string[]]>([
       "create S pending, create T pending",
       "create S.c, create T.c",
       "on nats-server, complete S T",
-      "complete S if S.c if T, complete T if T.c if S",
+      "complete S if S.c if T.c if T, complete T if T.c if S.c if S",
     ],
   ],
 ])("%s", (_, stored, wanted, steps) => {
