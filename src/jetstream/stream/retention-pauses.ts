@@ -11,6 +11,8 @@ import { MessageView } from "../store/message-view.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
+import type { MessageDraft } from "./publish/message-draft.ts";
+import type { StreamView } from "./stream-view.ts";
 
 /** Kept messages count towards the stream's limits, so overlapping pauses share this time. */
 const maxPauseMillis = 30_000;
@@ -23,6 +25,9 @@ export interface RetentionPausesDeps {
   readonly stored: { readonly config: StreamConfig };
   readonly changes: GradualChanges;
   readonly timers: Timers;
+  readonly budget: { room(): number };
+  /** Includes the entries in flight. */
+  readonly view: () => StreamView;
   /** Removes a kept message, unless a consumer needs it by now. */
   readonly remove: (sequence: number) => void;
 }
@@ -32,8 +37,9 @@ export class RetentionPauses {
   /** By id, a test for whether the client still wants the pause. */
   readonly #pauses: Map<string, () => boolean> = new Map();
   readonly #timer = new Timer();
-  #kept: SequenceSet = new SequenceSet();
-  #cancellations = 0;
+  readonly #kept: SequenceSet = new SequenceSet();
+  /** The messages of ended pauses that have yet to be removed. */
+  readonly #released: SequenceSet = new SequenceSet();
 
   constructor(deps: RetentionPausesDeps) {
     this.#deps = deps;
@@ -47,8 +53,9 @@ export class RetentionPauses {
     let leftMillis = maxPauseMillis;
     this.#timer.repeat(this.#deps.timers, checkMillis, () => {
       leftMillis -= checkMillis;
+      const isOver = leftMillis <= 0 || this.#crowdsAccount(this.#kept.size);
       for (const [other, isStillWanted] of this.#pauses) {
-        if (leftMillis <= 0 || !isStillWanted()) {
+        if (isOver || !isStillWanted()) {
           this.end(other);
         }
       }
@@ -78,12 +85,55 @@ export class RetentionPauses {
     return true;
   }
 
+  /** Whether finished messages still take space because of a pause. */
+  get hasKept(): boolean {
+    return this.#kept.size + this.#released.size > 0;
+  }
+
+  /**
+   * Call this before the drafts are admitted. If they would exceed a limit, the pauses end, and
+   * finished messages are removed at once until the drafts fit.
+   */
+  makeSpaceFor(drafts: readonly MessageDraft[]): void {
+    const fits = this.#testFor(drafts);
+    if (attemptRead(fits) === true) {
+      return;
+    }
+    this.#pauses.clear();
+    this.#resume();
+    while (this.#removeReleased() && attemptRead(fits) !== true) {
+      // Each step removes more.
+    }
+  }
+
+  #testFor(drafts: readonly MessageDraft[]): () => boolean {
+    const { stored, budget } = this.#deps;
+    const { storage, maxMessages, maxBytes, maxMessagesPerSubject, subjectTransform } =
+      stored.config;
+    const count = drafts.reduce((sum, draft) => sum + draft.total, 0);
+    const bytes = drafts.reduce((sum, draft) => sum + draft.cost(storage), 0);
+    const subjects = maxMessagesPerSubject > 0 ? [...countsBySubject(drafts)] : [];
+    return () => {
+      const view = this.#deps.view();
+      // A transform may give all messages the same subject.
+      const isCrowded = ([subject, added]: [string, number]): boolean =>
+        (subjectTransform === null ? view.messagesOf(subject) + added : view.messages + count) >
+        maxMessagesPerSubject;
+      return !(
+        (maxMessages > 0 && view.messages + count > maxMessages) ||
+        (maxBytes > 0 && view.bytes + bytes > maxBytes) ||
+        view.bytesInFlight + bytes > budget.room() ||
+        subjects.some(isCrowded)
+      );
+    };
+  }
+
   /** For a stream that stops. Its next start finds the kept messages in the consumers' state. */
   cancel(): void {
-    this.#cancellations++;
     this.#pauses.clear();
     this.#timer.stop();
     this.#kept.clear();
+    this.#released.clear();
   }
 
   /**
@@ -98,8 +148,16 @@ export class RetentionPauses {
     return (
       (maxMessages > 0 && messages + count > maxMessages) ||
       (maxBytes > 0 && bytes + (count * bytes) / Math.max(1, messages) > maxBytes) ||
-      (ofSubject > 0 && ofSubject + Math.min(count, ofSubject) > maxMessagesPerSubject)
+      (ofSubject > 0 && ofSubject + Math.min(count, ofSubject) > maxMessagesPerSubject) ||
+      this.#crowdsAccount(count)
     );
+  }
+
+  /** Like `#endangersOthers`, for the storage that the stream shares with others. */
+  #crowdsAccount(count: number): boolean {
+    const { store, budget } = this.#deps;
+    const { messages, bytes } = store.state;
+    return count > 0 && (count * bytes) / Math.max(1, messages) > budget.room();
   }
 
   /** If the message cannot be read now, all messages may have its subject. */
@@ -115,22 +173,33 @@ export class RetentionPauses {
 
   #resume(): void {
     this.#timer.stop();
-    const kept = this.#kept;
-    const cancellations = this.#cancellations;
-    let next = kept.nextPresent(0);
-    if (next < 0) {
+    if (this.#kept.size === 0) {
       return;
     }
-    this.#kept = new SequenceSet();
-    this.#deps.changes.add(() => {
-      for (let left = maxRemovalsPerStep; left > 0; left--) {
-        if (next < 0 || cancellations !== this.#cancellations) {
-          return false;
-        }
-        this.#deps.remove(next);
-        next = kept.nextPresent(next + 1);
-      }
-      return next >= 0;
-    });
+    this.#kept.eachRun((first, last) => void this.#released.addRange(first, last));
+    this.#kept.clear();
+    this.#deps.changes.add(() => this.#removeReleased());
   }
+
+  /** Removes one step's worth of messages. Returns whether more remain. */
+  #removeReleased(): boolean {
+    const released = this.#released;
+    for (let left = maxRemovalsPerStep; left > 0 && released.size > 0; left--) {
+      const next = released.nextPresent(0);
+      released.remove(next);
+      this.#deps.remove(next);
+    }
+    return released.size > 0;
+  }
+}
+
+function countsBySubject(drafts: readonly MessageDraft[]): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  for (const draft of drafts) {
+    for (const group = draft.groups(); group.next(); ) {
+      const { text } = group.subject;
+      counts.set(text, (counts.get(text) ?? 0) + group.count);
+    }
+  }
+  return counts;
 }

@@ -14,7 +14,7 @@ import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import { RetentionPauses } from "./retention-pauses.ts";
+import { RetentionPauses, type RetentionPausesDeps } from "./retention-pauses.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import { WaitingRemovals } from "./waiting-removals.ts";
@@ -44,7 +44,7 @@ interface Range {
   seeking?: Gradual<number> | undefined;
 }
 
-export interface RetentionDeps {
+export interface RetentionDeps extends Pick<RetentionPausesDeps, "budget" | "view"> {
   readonly store: MessageStore;
   readonly groups: FilterGroups;
   readonly changes: GradualChanges;

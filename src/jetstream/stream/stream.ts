@@ -178,6 +178,8 @@ export class Stream implements StreamCore {
       groups: this.#groups,
       timers: this.timers,
       propose: this.propose.bind(this),
+      budget: this.budget,
+      view: () => this.view,
       lastSequence: () => this.view.lastSequence,
       onUnreadable: (from) => this.#later.retryUnneeded(from),
       guarded: (work) => this.guarded(work),
@@ -198,6 +200,7 @@ export class Stream implements StreamCore {
       visibility: this.#visibility,
       queue: this.#queue,
       expiry: this.#expiry,
+      retentionPauses: this.#retention.pauses,
     });
     this.publishing.configure(config, deps.random);
     this.ingest = new Ingest(this.publishing, this.load.storing);

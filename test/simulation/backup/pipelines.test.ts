@@ -3,6 +3,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { BackupApi } from "../../../src/backup/backup-api.ts";
+import { StreamBudget } from "../../../src/jetstream/resources.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { BackupWorld, type ListedPoint, spare } from "./backup-world.ts";
 
@@ -169,6 +170,42 @@ test.each([
     }),
   60_000,
 );
+
+test.each(
+  [
+    { max_msgs: 20 },
+    { max_msgs: 20, discard: "new" },
+    { max_bytes: 740 },
+    { max_msgs_per_subject: 20 },
+  ].flatMap((limits) => [1, 3].map((replicas) => [replicas, limits] as const)),
+)(
+  "publishes after the last acknowledgement get the space of the kept jobs (R%d, %j)",
+  (replicas, limits) =>
+    BackupWorld.play(replicas, 1, async (world) => {
+      using _pause = await pausedQueue(world, limits);
+      await world.cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.Q.W", "1", () => true);
+      for (let job = 0; job < 4; job++) {
+        await work(world, "Q");
+      }
+      expect(await countOf(world, "Q")).toBe(5);
+      const client = world.cluster.client(0);
+      await Promise.all(Array.from({ length: 19 }, () => client.request("q.a", "more")));
+      const { state } = await world.api("STREAM.INFO.Q");
+      expect(state).toMatchObject({ messages: 20, first_seq: 1, last_seq: 24 });
+    }),
+  60_000,
+);
+
+test("a pause does not fill the storage that a queue shares with other streams", () =>
+  BackupWorld.play(1, 1, async (world) => {
+    using _pause = await pausedQueue(world, {});
+    using _room = spyOn(StreamBudget.prototype, "room").mockReturnValue(80);
+    for (let job = 0; job < 4; job++) {
+      await work(world, "Q");
+    }
+    await world.cluster.pause(10);
+    expect(await countOf(world, "Q")).toBe(1);
+  }));
 
 test(
   "a pause continues while each subject is far below its limit",

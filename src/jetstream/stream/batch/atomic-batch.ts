@@ -170,6 +170,10 @@ export class AtomicBatches {
 
   #commit(batch: AtomicBatch, last: MessageDraft, isEndOfBatch: boolean): ApiError | null {
     const core = this.#core;
+    const { retentionPauses } = core.publishing;
+    if (retentionPauses.hasKept) {
+      retentionPauses.makeSpaceFor(batch.staged.map(draftOf));
+    }
     const view = new BatchView(core.view, core.config.storage);
     for (const [index, staged] of batch.staged.entries()) {
       const draft = draftOf(staged);

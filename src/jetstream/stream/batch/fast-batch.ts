@@ -219,7 +219,7 @@ export class FastBatches {
 
   #store(draft: MessageDraft, batch: FastBatch, ends: boolean): void {
     const core = this.#core;
-    const { error, duplicateOf } = core.publishing.admission.admit(draft, core.view);
+    const { error, duplicateOf } = core.publishing.admitNext(draft);
     if (error !== null || duplicateOf > 0) {
       this.#refused(draft, batch, ends, error, duplicateOf);
       return;

@@ -20,6 +20,7 @@ import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { Expiry } from "../expiry.ts";
+import type { RetentionPauses } from "../retention-pauses.ts";
 import type { Scans } from "../scans.ts";
 import type { StreamEvents } from "../stream-deps.ts";
 import type { BatchEntry, StreamEntry } from "../stream-entry.ts";
@@ -61,6 +62,7 @@ export interface PublishingDeps {
   readonly visibility: Visibility;
   readonly queue: AckQueue;
   readonly expiry: Expiry;
+  readonly retentionPauses: Pick<RetentionPauses, "hasKept" | "makeSpaceFor">;
 }
 
 /**
@@ -75,6 +77,7 @@ const maxSearchBytesBeforeSuspend = 4 * 1024 * 1024;
 export class Publishing implements Backlog {
   readonly admission: Admission;
   readonly waiting: WaitingPublishes;
+  readonly retentionPauses: PublishingDeps["retentionPauses"];
   /** Set in a replicated stream. */
   receipts: Receipts | null = null;
   /**
@@ -95,7 +98,8 @@ export class Publishing implements Backlog {
   readonly #expiry: Expiry;
   readonly #growth: GrowthLimit;
 
-  constructor({ stream, clock, visibility, queue, expiry }: PublishingDeps) {
+  constructor({ stream, clock, visibility, queue, expiry, retentionPauses }: PublishingDeps) {
+    this.retentionPauses = retentionPauses;
     this.#stream = stream;
     this.#clock = clock;
     this.#visibility = visibility;
@@ -210,12 +214,20 @@ export class Publishing implements Backlog {
     return buffered > 0;
   }
 
+  /** Runs the admission rules for messages that directly follow those in flight. */
+  admitNext(draft: MessageDraft): Admission {
+    if (this.retentionPauses.hasKept) {
+      this.retentionPauses.makeSpaceFor([draft]);
+    }
+    return this.admission.admit(draft, this.#stream.view);
+  }
+
   #admit(draft: MessageDraft, rows: ReplyRows | null, firstRow: number): void {
     const isRepeat = isRepeated(draft);
     if ((isRepeat && this.#isSettledRepeat(draft)) || this.#isOfBatch(draft)) {
       return;
     }
-    const { error, duplicateOf } = this.admission.admit(draft, this.#stream.view);
+    const { error, duplicateOf } = this.admitNext(draft);
     if (error !== null) {
       this.replyError(draft, error, isRepeat);
       return;
@@ -325,12 +337,12 @@ export class Publishing implements Backlog {
    * Stores a message from a mirror, a source or the server itself. Duplicates are dropped silently.
    */
   storeFromOrigin(draft: MessageDraft): ApiError | null {
-    const { failure, view } = this.#stream;
+    const { failure } = this.#stream;
     if (failure !== null) {
       return apiErrors.streamStoreFailed(failure);
     }
     draft.isFromOrigin = true;
-    const { error, duplicateOf } = this.admission.admit(draft, view);
+    const { error, duplicateOf } = this.admitNext(draft);
     if (error === null && duplicateOf === 0) {
       this.commit(draft);
     }
