@@ -336,7 +336,7 @@ export class MetaCatalog implements StreamCatalog {
    * JetStream.
    */
   #scopeOf(name: string): ValidationScope | null {
-    const { account, placement, restores, streamsOf } = this.#deps;
+    const { account, formerPlacement, placement, restores, streamsOf } = this.#deps;
     const assets = account(name);
     if (assets === null) {
       return null;
@@ -349,6 +349,8 @@ export class MetaCatalog implements StreamCatalog {
       isClustered: true,
       configOf: (stream) =>
         pending.find((one) => one.name === stream) ?? applied.configs.get(stream) ?? null,
+      isImported: (config) =>
+        config.storage === "memory" && formerPlacement?.(name, config.name) !== undefined,
       existing: applied,
       pending,
     };

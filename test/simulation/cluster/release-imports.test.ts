@@ -9,7 +9,11 @@ import { ConfiguredServers, ip } from "./configured-servers.ts";
 /** The third server was declared lost. Returns the cluster and a function that calls its API. */
 async function resumeImport(
   started: readonly number[],
-): Promise<{ servers: ConfiguredServers; api: (subject: string) => Promise<unknown> }> {
+  config = importConfig,
+): Promise<{
+  servers: ConfiguredServers;
+  api: (subject: string, body?: string) => Promise<unknown>;
+}> {
   const files = new Map<string, Uint8Array>();
   const archive = new Bun.Archive(Buffer.from(importing.archive, "base64"));
   for (const [name, file] of await archive.files()) {
@@ -18,12 +22,12 @@ async function resumeImport(
   const servers = new ConfiguredServers();
   for (const at of started) {
     writeStore(servers, at, files);
-    servers.start(at, importConfig);
+    servers.start(at, config);
   }
   const client = servers.client(0, "a");
   await servers.run(5000);
-  const api = async (subject: string): Promise<unknown> =>
-    JSON.parse((await servers.finish(client.request(`$JS.API.${subject}`)))?.body ?? "null");
+  const api = async (subject: string, body = ""): Promise<unknown> =>
+    JSON.parse((await servers.finish(client.request(`$JS.API.${subject}`, body)))?.body ?? "null");
   return { servers, api };
 }
 
@@ -38,6 +42,15 @@ test("an R3 memory stream is imported with two replicas, and gets the third from
   servers.start(2, importConfig);
   await servers.run(10_000);
   expect(await api("STREAM.INFO.MEMORY")).toMatchObject(withFollowers(2));
+});
+
+test("a memory stream is imported although its account has too many streams", async () => {
+  const config = importConfig.replace("A { jetstream: enabled", "A { jetstream { max_streams: 1 }");
+  const { api } = await resumeImport([0, 1, 2], config);
+  expect(await api("CONSUMER.NAMES.MEMORY")).toMatchObject({ consumers: ["kept"] });
+  expect(await api("STREAM.CREATE.NEW", '{"name":"NEW","storage":"memory"}')).toMatchObject({
+    error: { err_code: 10027 },
+  });
 });
 
 test("an import of commit a1602891 creates its memory stream, and refuses the lost server", async () => {
