@@ -17,6 +17,9 @@ import { isValidLiteral } from "../../subjects/subject.ts";
 import { deliverSubjectOf } from "./indirect-writes.ts";
 import { type RightsDeps, rightsIn } from "./rights.ts";
 
+/** The requests whose reply subject receives stored messages with their headers. */
+const readRequest = /\.(?:DIRECT\.GET|CONSUMER\.MSG\.NEXT)\./;
+
 /** `destinations` are the subjects that the publish can reach from the user's account, `home`. */
 export function inspectBucketWrites(
   deps: RightsDeps,
@@ -48,11 +51,13 @@ export function inspectBucketWrites(
   const isRollup = headers.some(
     ([name, value]) => name === "Nats-Rollup" && value.toLowerCase() === "all",
   );
-  // The response to a direct get has the headers of the stored message, which may be a rollup.
-  const isGet = destinations.some(({ subject }) => subject.includes(".DIRECT.GET."));
+  // A get or a consumer sends the headers of a stored message, which may be a rollup.
+  const isRead = destinations.some(({ subject }) => readRequest.test(subject));
+  const consumers = destinations.filter(({ subject }) => subject.includes(".CONSUMER."));
   const missing = [
     ...(isRollup ? [publish.subject] : []),
-    ...(isGet ? [reply, ...responseTopics] : []),
+    ...(isRead ? [reply, ...responseTopics] : []),
+    ...consumers.map(({ subject }) => deliverSubjectOf(subject, publish.body)),
   ]
     .flatMap((subject) =>
       (reachedFrom(deps, { account: home, subject }) ?? []).flatMap(
@@ -60,7 +65,7 @@ export function inspectBucketWrites(
       ),
     )
     .find((pattern) => !mayPublishWhole(permissions, pattern));
-  const what = isRollup ? "a rollup of all keys" : "a get whose reply subject is a key";
+  const what = isRollup ? "a rollup of all keys" : "sending stored messages to a key";
   return missing === undefined
     ? allowed
     : denied(`${what} needs permission to publish to ${goQuote(missing)}`);

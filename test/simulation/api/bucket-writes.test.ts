@@ -102,15 +102,21 @@ describe.each(["one server", "a cluster", "a leaf node"] as const)("on %s", (pla
     expect(await changes(ann, "keys.own", "x", "", rollup)).toBe(isChanged);
   });
 
-  test("a get does not carry a stored rollup into the user's own key", async () => {
+  test("no get or consumer carries a stored rollup into the user's own key", async () => {
     const publish = [...reads, "$KV.b.own", "$KV.mine.>"];
     const { ann, changes, request } = await start(place, { publish });
     const mine = { ...bucket, name: "KV_mine", subjects: ["$KV.mine.>"] };
     await request("$JS.API.STREAM.CREATE.KV_mine", JSON.stringify(mine));
     await changes(ann, "$KV.mine.k", "x", "", rollup);
-    expect(await changes(ann, "$JS.API.DIRECT.GET.KV_mine.$KV.mine.k", "", "$KV.b.own")).toBe(
-      false,
-    );
+    const consumer = (config: object): string => JSON.stringify({ stream_name: "KV_mine", config });
+    const create = "$JS.API.CONSUMER.CREATE.KV_mine";
+    await request(`${create}.pull`, consumer({ durable_name: "pull", ack_policy: "explicit" }));
+    ann.subscribe("$KV.b.own", () => undefined);
+    expect([
+      await changes(ann, "$JS.API.DIRECT.GET.KV_mine.$KV.mine.k", "", "$KV.b.own"),
+      await changes(ann, "$JS.API.CONSUMER.MSG.NEXT.KV_mine.pull", "1", "$KV.b.own"),
+      await changes(ann, create, consumer({ deliver_subject: "$KV.b.own" }), "_INBOX.created"),
+    ]).toEqual([false, false, false]);
   });
 
   test.each([
