@@ -65,6 +65,16 @@ export class ClusterClock implements Clock {
     return Math.abs(offset) > maxClockOffsetMillis ? offset : 0;
   }
 
+  /**
+   * How far this clock is ahead of the time that the peer uses, even if the two count as agreeing.
+   * It includes a heartbeat's delay, and is 0 without a heartbeat.
+   */
+  millisAheadOf(peer: PeerId): number {
+    const origin = this.#origins.get(peer) ?? null;
+    const own = this.wallMillis() - this.monotonicMillis();
+    return origin === null ? 0 : own - origin + this.offsetOf(peer);
+  }
+
   /** Takes the time of a heartbeat. One that may have been delayed cannot prove a disagreement. */
   receive(peer: PeerId, wallMillis: number, isRecent: boolean): void {
     if (wallMillis === 0) {

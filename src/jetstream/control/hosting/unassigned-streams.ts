@@ -2,7 +2,7 @@
 // group. It starts those that are still assigned, reports unknown ones to the meta leader, and sets
 // aside those whose name another stream has.
 
-import { nanosPerMicro } from "../../../base/time-units.ts";
+import { microsPerMilli, nanosPerMicro } from "../../../base/time-units.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import { equivalentStreamConfig } from "../../assets/account-checks.ts";
@@ -35,7 +35,7 @@ const maxReportsPerPass = 1000;
  * its name.
  */
 const maxNameClashes = 3;
-/** The clock of this server may be this far ahead of the meta leader's. */
+/** The measured difference from the meta leader's clock may be wrong by this much. */
 const maxClockSkewMicros = 1_000_000;
 const groupSuffixLength = 8;
 
@@ -242,13 +242,19 @@ export class UnassignedStreams {
   keepLateMessages(replica: Replica, local: AccountStream, onMoved: () => void): boolean {
     const { id, location } = replica;
     const { config, store } = local.access;
-    const placed = this.#deps.service().meta.state?.find(location.account, location.stream);
+    const { meta, replicator } = this.#deps.service();
+    const placed = meta.state?.find(location.account, location.stream);
     const createdNanos = placed && descriptionOf(placed.stream)?.createdNanos;
-    if (createdNanos === undefined || local.stream === null || config.storage !== "file") {
+    // A mirror has no publishers, and its timestamps come from another clock.
+    const hasOwnFiles = config.storage === "file" && config.mirror === null;
+    if (createdNanos === undefined || local.stream === null || !hasOwnFiles) {
       return false;
     }
     const { messages, lastTimeMicros } = store.state;
-    const isLate = lastTimeMicros - Number(createdNanos) / nanosPerMicro > maxClockSkewMicros;
+    const leader = peerOf(meta.group?.leader || id);
+    const aheadMicros = replicator.fitness.clocks.clock.millisAheadOf(leader) * microsPerMilli;
+    const createdMicros = Number(createdNanos) / nanosPerMicro + aheadMicros;
+    const isLate = lastTimeMicros - createdMicros > maxClockSkewMicros;
     // A migrated stream inherits its creation time.
     if (messages === 0 || !isLate || createdNanos <= local.access.createdNanos) {
       return false;

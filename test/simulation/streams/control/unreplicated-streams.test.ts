@@ -281,17 +281,20 @@ test("a stream that was deleted while its server was down does not come back", a
 }, 60_000);
 
 test.each([
-  ["acknowledged after it was created again are set aside", 2, false],
-  ["acknowledged after it was created again are set aside after a restart", 2, true],
-  ["from before it was created again are erased", 0, false],
+  ["acknowledged after it was created again are set aside", 2, false, 0],
+  ["acknowledged after it was created again are set aside after a restart", 2, true, 0],
+  ["acknowledged later are set aside although its clock is behind", 2, false, -8000],
+  ["from before it was created again are erased", 0, false, 0],
+  ["from before are erased although its clock is ahead", 0, false, 8000],
 ])(
   "a cut-off server's messages of a deleted stream %s",
-  async (_, late, restarts) => {
+  async (_, late, restarts, offsetMillis) => {
     const cluster = new StreamCluster(5);
     await cluster.play(async () => {
       await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
       const cut = cluster.at((await infoOf(cluster, 1, () => true)).cluster.leader);
       const other = (cut + 1) % 3;
+      cluster.simulation.machine(`10.0.0.${cut + 1}`).wallOffsetMillis = offsetMillis;
       cluster.moveAway([cut], { roundTripMillis: 50, bitsPerSecond: 10_000_000 });
       cluster.cutOff(cut);
       await cluster.pause(10_000);
