@@ -44,9 +44,14 @@ export class FormerWorkers {
     }
   }
 
-  /** Adds a running worker to the record, so that its hour begins when a restart has lost it. */
-  addVolatile(name: string, filters: readonly string[]): void {
+  /**
+   * Adds a running worker to the record, so that its hour begins when a restart has lost it.
+   * Returns false if the record already covered all subjects, and so is unchanged.
+   */
+  addVolatile(name: string, filters: readonly string[]): boolean {
+    const coveredAll = this.#volatile.size > maxReservedPatterns;
     this.#volatile.set(name, patternsOf(filters));
+    return !coveredAll;
   }
 
   #reserve(pattern: string, millis: number): void {
@@ -105,7 +110,9 @@ export class FormerWorkers {
     const { clock } = this.#deps;
     const now = clock.monotonicMillis();
     this.#dropEnded(now);
-    const running = new Set([...this.#volatile.values()].flat());
+    const running = new Set(
+      this.#volatile.size > maxReservedPatterns ? [anyTail] : [...this.#volatile.values()].flat(),
+    );
     return [
       ...[...this.#until].map(
         ([pattern, until]): Reservation => [Math.ceil(clock.wallMillis() + until - now), pattern],

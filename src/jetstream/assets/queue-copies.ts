@@ -37,8 +37,7 @@ export class QueueCopies implements JobReservations {
     this.#load();
     if (consumer.isSourcing) {
       this.#copies.add(consumer);
-    } else if (isVolatile) {
-      this.#workers.addVolatile(consumer.name, filtersOf(consumer.config));
+    } else if (isVolatile && this.#workers.addVolatile(consumer.name, filtersOf(consumer.config))) {
       void this.#store();
     }
   }

@@ -270,3 +270,31 @@ test.each([
     expect(complete).toHaveBeenCalledTimes(checkpoints);
   });
 });
+
+test("among many workers in memory, another one costs a work queue no write", async () => {
+  const cluster = clusterFor(1);
+  await cluster.play(async () => {
+    const queue = { name: "S", subjects: ["s.>"], retention: "workqueue" };
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", queue, success);
+    let workers = 0;
+    const addWorker = (): Promise<unknown> => {
+      const name = `W${workers++}`;
+      const config = {
+        name,
+        filter_subject: `s.${name}`,
+        ack_policy: "explicit",
+        mem_storage: true,
+      };
+      return cluster.ask(
+        0,
+        `$JS.API.CONSUMER.CREATE.S.${name}`,
+        { stream_name: "S", config },
+        success,
+      );
+    };
+    while (workers < 300) {
+      await addWorker();
+    }
+    expect(await costsOf(cluster, addWorker)).toMatchObject({ diskWrites: 0, syncs: 0 });
+  });
+});
