@@ -128,6 +128,7 @@ export class StreamHold implements Backlog {
   #limitMillis: number;
   #hasLeaderFailed = false;
   #mayHaveGets = false;
+  #hasLackedGetListener = false;
 
   constructor(
     deps: HoldingDeps,
@@ -236,11 +237,17 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Any replica or mirror may serve a direct get, so gets are held only if there is none. */
+  /**
+   * Any replica or mirror may serve a direct get, so gets are held only once there has been none.
+   * That lasts, because a mirror unsubscribes before its returning origin subscribes.
+   */
   #holdUnservedGets(): void {
     const { stream, scope } = this.spec;
-    if (scope === "mesh" && stream.allowsDirect && (this.isReopening || !this.#hasGetListener)) {
-      this.#gates.open("get", getPatternsOf(stream));
+    if (scope === "mesh" && stream.allowsDirect) {
+      this.#hasLackedGetListener ||= !this.#hasGetListener;
+      if (this.isReopening || this.#hasLackedGetListener) {
+        this.#gates.open("get", getPatternsOf(stream));
+      }
     }
   }
 
@@ -416,13 +423,15 @@ export class StreamHold implements Backlog {
         this.takeStrays();
       }
       this.#drainSlice();
-    } else if (this.#waitedMillis < this.#limitMillis) {
+    } else {
       if (this.#mayHaveGets) {
         this.#releaseServedGets();
       }
-      this.#holdUnservedGets();
-    } else {
-      this.#onTimeLimit();
+      if (this.#waitedMillis < this.#limitMillis) {
+        this.#holdUnservedGets();
+      } else {
+        this.#onTimeLimit();
+      }
     }
     this.#ticks++;
     this.spec.onTick?.(this.#ticks * holdTickMillis);

@@ -99,6 +99,31 @@ test.each(["kill", "stop"] as const)(
   },
 );
 
+test.each([1500, 6000])(
+  "no get is refused while the origin's server returns after %d ms",
+  async (downMillis) => {
+    const cluster = new StreamCluster(3);
+    await cluster.play(async () => {
+      await addStreams(cluster, 1, 3);
+      const home = await leaderOf(cluster, "S");
+      await cluster.kill(home);
+      const readers = cluster.alive.map(async (at) => {
+        const replies = new Set<string>();
+        for (let count = 0; count < 5000 && !replies.has("S first"); count++) {
+          replies.add(await get(cluster, at));
+          await cluster.pause(5);
+        }
+        return [...replies];
+      });
+      await cluster.pause(downMillis);
+      cluster.start(home);
+      for (const replies of await Promise.all(readers)) {
+        expect(replies).toEqual(["M first", "S first"]);
+      }
+    });
+  },
+);
+
 test("a mirror beside a cut-off replica of its origin returns no outdated value", async () => {
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {
