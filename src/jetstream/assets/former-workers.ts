@@ -11,8 +11,10 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import type { Reservation } from "../stream/stream-listener.ts";
 
 const reservationMillis = 3_600_000;
+/** A reservation lasts this much longer, so that it covers the next departures without a write. */
+const marginMillis = 30_000;
 /** More patterns than these are replaced by one that matches all subjects. */
-const maxReservedPatterns = 256;
+const maxReservedPatterns = 32;
 
 export interface FormerWorkersDeps {
   readonly clock: Clock;
@@ -36,12 +38,18 @@ export class FormerWorkers {
     this.#deps = deps;
   }
 
-  /** An empty list of filters means all subjects. */
-  add(name: string, filters: readonly string[]): void {
-    this.#volatile.delete(name);
+  /** An empty list of filters means all subjects. Returns false if the record is unchanged. */
+  add(name: string, filters: readonly string[]): boolean {
+    let isChanged = this.#volatile.delete(name) && this.#volatile.size <= maxReservedPatterns;
+    const end = this.#deps.clock.monotonicMillis() + reservationMillis;
+    const covers = (pattern: string): boolean => (this.#until.get(pattern) ?? 0) >= end;
     for (const pattern of patternsOf(filters)) {
-      this.#reserve(pattern, reservationMillis);
+      if (!covers(pattern) && !covers(anyTail)) {
+        this.#reserve(pattern, reservationMillis + marginMillis);
+        isChanged = true;
+      }
     }
+    return isChanged;
   }
 
   /**
@@ -64,7 +72,7 @@ export class FormerWorkers {
     const key = isFull ? anyTail : pattern;
     const until = Math.max(
       this.#until.get(key) ?? now,
-      now + (isFull ? reservationMillis : millis),
+      now + (isFull ? reservationMillis + marginMillis : millis),
     );
     this.#until.set(key, until);
     this.#firstEndMillis = Math.min(this.#firstEndMillis, until);

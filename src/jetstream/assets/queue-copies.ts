@@ -16,6 +16,8 @@ export class QueueCopies implements JobReservations {
   readonly #copies: Set<Consumer> = new Set();
   readonly #workers: FormerWorkers;
   readonly #stream: StreamAccess;
+  /** Resolves when the latest change of the record is durable. */
+  #stored: Promise<void> | null = null;
   #isLoaded = false;
   #isStopped = false;
 
@@ -38,7 +40,7 @@ export class QueueCopies implements JobReservations {
     if (consumer.isSourcing) {
       this.#copies.add(consumer);
     } else if (isVolatile && this.#workers.addVolatile(consumer.name, filtersOf(consumer.config))) {
-      void this.#store();
+      this.#store();
     }
   }
 
@@ -56,9 +58,11 @@ export class QueueCopies implements JobReservations {
       return null;
     }
     this.#load();
-    this.#workers.add(name, filtersOf(config));
+    if (this.#workers.add(name, filtersOf(config))) {
+      this.#store();
+    }
     return Promise.all([
-      this.#store(),
+      this.#stored,
       ...[...this.#copies].map((copy) => copy.forgetAcknowledged()),
     ]);
   }
@@ -70,16 +74,16 @@ export class QueueCopies implements JobReservations {
       const record = this.#stream.origins?.reservations ?? [];
       this.#workers.load(record);
       if (record.some(([untilMillis]) => untilMillis === 0)) {
-        void this.#store();
+        this.#store();
       }
     }
   }
 
-  #store(): Promise<void> {
+  #store(): void {
     const { origins } = this.#stream;
     const latest = (): FormerWorkers["record"] | null =>
       this.#isStopped ? null : this.#workers.record;
-    return new Promise((resolve) =>
+    this.#stored = new Promise((resolve) =>
       origins === undefined ? resolve() : origins.storeReservations(latest, resolve),
     );
   }

@@ -298,3 +298,38 @@ test("among many workers in memory, another one costs a work queue no write", as
     expect(await costsOf(cluster, addWorker)).toMatchObject({ diskWrites: 0, syncs: 0 });
   });
 });
+
+test.each([
+  ["one filter", () => "s.same"],
+  ["different filters", (worker: number) => `s.${worker}`],
+])("workers with %s that come and go cost a work queue no additional sync", async (_, filterOf) => {
+  const syncsWith = async (retention: string): Promise<number> => {
+    const cluster = clusterFor(1);
+    let syncs = Number.NaN;
+    await cluster.play(async () => {
+      await cluster.ask(
+        0,
+        "$JS.API.STREAM.CREATE.S",
+        { name: "S", subjects: ["s.>"], retention },
+        success,
+      );
+      let workers = 0;
+      const comeAndGo = async (): Promise<void> => {
+        const config = {
+          durable_name: "W",
+          filter_subject: filterOf(workers++),
+          ack_policy: "explicit",
+        };
+        await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.W", { stream_name: "S", config }, success);
+        await cluster.ask(0, "$JS.API.CONSUMER.DELETE.S.W", "", success);
+      };
+      while (workers < 40) {
+        await comeAndGo();
+      }
+      ({ syncs } = await costsOf(cluster, comeAndGo));
+    });
+    mock.restore();
+    return syncs;
+  };
+  expect(await syncsWith("workqueue")).toBeLessThanOrEqual(await syncsWith("limits"));
+});

@@ -494,7 +494,7 @@ test("a copy drains the jobs an hour after their worker has gone, even across a 
   await queue.expectToKeep([1, 2]);
   await sites.run(29 * 60_000);
   expect(await queue.stored()).toEqual([1, 2]);
-  await sites.run(60_000);
+  await sites.run(90_000);
   await sites.write(1, "a", 0, 3000);
   expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 3)]);
 });
