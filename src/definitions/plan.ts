@@ -170,7 +170,8 @@ function splitOf(changes: readonly Change[], staged: readonly StagedUpdate[]): S
 }
 
 /**
- * Only an interest stream discards messages for that reason. The file need not name its retention.
+ * Whether a changed filter discards messages. That identifies an interest stream, even if the file
+ * does not name its retention.
  */
 function discardsByFilter({ differences }: Update): boolean {
   return differences.some(

@@ -28,7 +28,7 @@ export class Ingress {
     if (chunk.length <= maxChunkBytes) {
       return this.#take(slot, chunk, nowMillis);
     }
-    // A TCP socket never delivers this much at once, but a compressed link to nats-server does.
+    // A WebSocket message or a compressed block can be this large, unlike a read from a socket.
     this.#later.set(slot, chunk);
     return this.#takeLater(slot, outcome.done, nowMillis);
   }
