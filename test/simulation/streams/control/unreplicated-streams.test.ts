@@ -333,6 +333,33 @@ test.each([
   60_000,
 );
 
+test("a cut-off server's deleted mirror is erased although it has copied messages since", async () => {
+  const cluster = new StreamCluster(5, []);
+  for (const at of [0, 1, 2]) {
+    cluster.start(at, { serverTags: [`t${at}`] });
+  }
+  await cluster.play(async () => {
+    const placement = { tags: ["t0"] };
+    const origin = { ...stream, name: "O", placement };
+    const mirror = { name: "S", storage: "file", mirror: { name: "O" }, placement };
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.O", origin, success);
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", mirror, success);
+    cluster.moveAway([0], { roundTripMillis: 50, bitsPerSecond: 10_000_000 });
+    cluster.cutOff(0);
+    await cluster.pause(10_000);
+    await cluster.ask(1, "$JS.API.STREAM.DELETE.S", "", success);
+    await cluster.ask(1, "$JS.API.STREAM.CREATE.S", { name: "S", subjects: ["new"] }, success);
+    await cluster.pause(2000);
+    await publish(cluster, 0, 0, 2);
+    await infoOf(cluster, 0, ({ state }) => state.messages === 2);
+    cluster.simulation.network.healAll();
+    await infoOf(cluster, 0, ({ state }) => state.messages === 0);
+    await cluster.pause(5000);
+    const { disk } = cluster.simulation.machine("10.0.0.1");
+    expect(disk.exists("/data/jetstream-cluster/aside")).toBe(false);
+  });
+}, 60_000);
+
 test("a stream's name can be reused immediately after deletion", async () => {
   const cluster = new StreamCluster(7, []);
   await cluster.play(async () => {
