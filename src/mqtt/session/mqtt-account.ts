@@ -15,7 +15,7 @@ import { type ReasonCode, reasonCode } from "../packet/codes.ts";
 import { InheritedSessions } from "../store/inherited-sessions.ts";
 import type { Will } from "../store/operations.ts";
 import { type Notice, PeerNotices } from "../store/peer-notices.ts";
-import type { RetainedMessages } from "../store/retained-messages.ts";
+import type { RetainedMessages, WillCheck } from "../store/retained-messages.ts";
 import { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
 import type { StoredSession } from "../store/stored-session.ts";
@@ -352,7 +352,7 @@ export class MqttAccount implements Disposable {
       mayRetain: (subject) =>
         !deps.hasStreamsOnHub(this.#account) || deps.mayReachHub(this.#account, subject),
       isConnectedHere: (client) => this.clients.has(client),
-      onWill: (will, onDone) => this.publishWill(will, onDone),
+      onWill: (will, onDone, check) => this.publishWill(will, onDone, check),
       entryLimits: () => queueLimitsOf(deps),
       configuredExpiry: () => configuredExpiry(deps),
       takeTurn: (queue, persistentMembers) => this.groups.takeTurn(queue, persistentMembers),
@@ -515,7 +515,7 @@ export class MqttAccount implements Disposable {
   }
 
   /** Publishes a will that has been mapped and authorized. */
-  publishWill({ message, expirySeconds }: Will, onDone?: () => void): void {
+  publishWill({ message, expirySeconds }: Will, onDone?: () => void, check?: WillCheck): void {
     const now = Math.round(this.#deps.clock.wallMillis());
     this.publish(
       withDeathTime(
@@ -523,6 +523,7 @@ export class MqttAccount implements Disposable {
         now,
       ),
       onDone,
+      check,
     );
   }
 
@@ -530,14 +531,14 @@ export class MqttAccount implements Disposable {
    * Publishes on behalf of the server. Persistent sessions get the message as they do from a NATS
    * publisher.
    */
-  publish(message: Message, onDone: () => void = () => undefined): void {
+  publish(message: Message, onDone: () => void = () => undefined, check?: WillCheck): void {
     const headers = utf8Bytes(headerBlockOf(message, this.#deps.clock.wallMillis()));
     this.#client.publish(message.subject, message.payload, { reply: message.reply, headers });
     if (message.qos > 0) {
       this.natsServers?.forward(message);
     }
     if (message.retain && this.store !== null) {
-      this.store.retained.store(message, onDone);
+      this.store.retained.store(message, onDone, check);
     } else {
       onDone();
     }

@@ -44,6 +44,8 @@ const header = {
   expiry: "Nmqtt-RExpires",
   /** The wall time at which the message was published, in milliseconds. */
   time: "Nmqtt-RTime",
+  /** The stream rejects the message if its subject may have a later one. */
+  will: "Nmqtt-RWill",
 } as const;
 
 export interface RetainedDeps {
@@ -56,6 +58,9 @@ export interface RetainedDeps {
   warn(text: string): void;
 }
 
+/** Finds out whether a will still applies, or its client has connected again. */
+export type WillCheck = (onChecked: (isDue: boolean) => void) => void;
+
 interface Write {
   readonly message: Message;
   /** Monotonic. */
@@ -64,6 +69,8 @@ interface Write {
   time: string;
   /** Whether `time` has been converted to the clock of the stream's leader. */
   hasLeaderTime: boolean;
+  /** Is set for a will, until the stream has rejected it once. */
+  check: WillCheck | undefined;
   readonly callbacks: ((isStored: boolean) => void)[];
   /** The next write to the same subject. */
   successor: Write | null;
@@ -105,9 +112,9 @@ export class RetainedMessages {
 
   /**
    * Replaces the subject's message, or deletes it if the payload is empty. `onDone` may be called
-   * before this returns.
+   * before this returns. With `check`, a later message is replaced only if that confirms the will.
    */
-  store(message: Message, onDone: (isStored: boolean) => void): void {
+  store(message: Message, onDone: (isStored: boolean) => void, check?: WillCheck): void {
     if (this.#backlogBytes >= maxRetainedBacklogBytes) {
       this.#deps.onRejected("too many retained messages are waiting to be stored");
       onDone(false);
@@ -118,6 +125,7 @@ export class RetainedMessages {
       begunMillis: this.#deps.clock.monotonicMillis(),
       time: String(Math.floor(this.#deps.clock.wallMillis())),
       hasLeaderTime: false,
+      check,
       callbacks: [onDone],
       successor: null,
       isStored: null,
@@ -168,7 +176,11 @@ export class RetainedMessages {
    */
   #onSuperseded(write: Write): void {
     const { streams, clock, onRejected } = this.#deps;
-    if (write.hasLeaderTime || write.time === "") {
+    const { check } = write;
+    if (check !== undefined) {
+      write.check = undefined;
+      check((isDue) => (isDue ? this.#repeat(write) : this.#finish(write, true)));
+    } else if (write.hasLeaderTime || write.time === "") {
       onRejected("it was delayed, and a later one has been stored meanwhile");
       this.#finish(write, true);
     } else if (clock.monotonicMillis() - write.begunMillis < mqttLateMillis) {
@@ -301,7 +313,7 @@ function whenFinished(write: Write, callback: (isStored: boolean) => void): void
   }
 }
 
-function linesOf({ message, time }: Write, nowMillis: number): string {
+function linesOf({ message, time, check }: Write, nowMillis: number): string {
   const isDeletion = message.payload.length === 0;
   // The marker of a deletion replaces the old message, and then expires itself.
   const seconds = isDeletion ? 1 : secondsLeft(message, nowMillis);
@@ -312,6 +324,7 @@ function linesOf({ message, time }: Write, nowMillis: number): string {
     [header.reply, message.reply],
     [header.expiry, message.expiresAtMillis === 0 ? "" : String(message.expiresAtMillis)],
     [header.time, time],
+    [header.will, check === undefined ? "" : "1"],
     ["Nats-TTL", seconds === null ? "" : String(Math.max(1, seconds))],
   ];
   return entries.map(([name, value]) => (value === "" ? "" : `${name}:${value}\r\n`)).join("");

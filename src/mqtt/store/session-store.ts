@@ -16,7 +16,7 @@ import { LogCompaction } from "./log-compaction.ts";
 import { LogReader, type LogReaderDeps } from "./log-reader.ts";
 import { LogWriter, type LogWriterDeps, type OnStored, type Submission } from "./log-writer.ts";
 import type { Entry, GroupTurns, Will } from "./operations.ts";
-import { RetainedMessages } from "./retained-messages.ts";
+import { RetainedMessages, type WillCheck } from "./retained-messages.ts";
 import { serveSessionApi } from "./session-api.ts";
 import type { SessionState, StateListener } from "./session-state.ts";
 import { SessionTimers } from "./session-timers.ts";
@@ -59,7 +59,7 @@ export interface SessionStoreDeps
   mayRetain(subject: string): boolean;
   isConnectedHere(client: string): boolean;
   /** `onDone` is called when the will has been published and, if it is retained, stored. */
-  onWill(will: Will, onDone?: () => void): void;
+  onWill(will: Will, onDone?: () => void, check?: WillCheck): void;
   /** Returns whether the next message of a shared group goes to a clean member. */
   takeTurn(queue: string, persistentMembers: number): boolean;
   /** Whether the fabric may select a member of the group that ignores a QoS 1 or 2 message. */
@@ -343,32 +343,33 @@ export class SessionStore implements StateListener, Disposable {
    */
   #publishWill({ will, client, isPending }: AssignedWill): void {
     const { server, isShared, isConnectedHere, onWill } = this.#deps;
+    const hasMoved = (): boolean =>
+      (this.state.sessions.get(client)?.owner?.server ?? server) !== server;
+    const isAssigned = (): boolean => this.state.pendingWills.get(client)?.server === server;
+    const afterRead = (onDone: () => void): void =>
+      this.submitForWill(will, client, { operation: null, onDone });
+    const onPublished = (): void => {
+      if (this.#unconfirmed.delete(client)) {
+        this.#confirmWill(client);
+      }
+    };
+    // The client may connect to another server while the retained copy is on its way.
+    const check: WillCheck = (onChecked) =>
+      afterRead(() => onChecked(isPending ? isAssigned() : !hasMoved()));
     const publish = (): void => {
       if (isPending) {
         this.#unconfirmed.add(client);
       }
-      onWill(will, () => {
-        if (this.#unconfirmed.delete(client)) {
-          this.#confirmWill(client);
-        }
-      });
+      onWill(will, onPublished, isShared ? check : undefined);
     };
-    const isDue = (): boolean =>
-      isPending
-        ? this.state.pendingWills.get(client)?.server === server
-        : !this.state.sessions.get(client)?.owner;
     // The local connection may be one that the client has given up, because its CONNACK was late.
-    const hasMoved = (this.state.sessions.get(client)?.owner?.server ?? server) !== server;
-    if (!isShared || (isConnectedHere(client) && !hasMoved)) {
+    if (!isShared || (isConnectedHere(client) && !hasMoved())) {
       publish();
     } else {
-      this.submitForWill(will, client, {
-        operation: null,
-        onDone: () => {
-          if (isDue()) {
-            publish();
-          }
-        },
+      afterRead(() => {
+        if (isPending ? isAssigned() : !this.state.sessions.get(client)?.owner) {
+          publish();
+        }
       });
     }
   }

@@ -73,6 +73,47 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
     },
   );
 
+  test.each([0, 1, 2])(
+    "does not replace the next connection's retained message on its way from distant server %d",
+    async (far) => {
+      const { world, retained, arrive } = await watched("a cluster");
+      const { network } = world.servers.simulation;
+      for (const near of world.fronts.filter((at) => at !== far)) {
+        network.link(ip(far), ip(near)).delayMillis = 200;
+      }
+      for (const millis of [100, 300, 400, 500, 700]) {
+        const first = arrive(fields, far);
+        await world.run(3000);
+        first.drop();
+        await world.run(millis);
+        const next = arrive(fields, (far + 1) % 3);
+        await world.run(3000);
+        expect([millis, await retained()]).toEqual([millis, "here"]);
+        next.send("\xe0\0");
+      }
+    },
+  );
+
+  test("replaces a retained message that another client publishes while it is on its way", async () => {
+    const { world, retained, arrive } = await watched("a cluster");
+    const { network } = world.servers.simulation;
+    const other = await world.connect("other", {}, 0);
+    network.link(ip(1), ip(0)).delayMillis = 200;
+    network.link(ip(1), ip(2)).delayMillis = 200;
+    const device = arrive(fields, 1);
+    await world.run(3000);
+    const watcher = await world.connect("near", {}, 1);
+    await world.say(watcher, subscribe("state"));
+    await world.run(1000);
+    watcher.onPacket = () => {
+      watcher.onPacket = null;
+      world.outside.timers.after(20, () => other.send(online));
+    };
+    device.drop();
+    await world.run(3000);
+    expect([watcher.take().at(-1)?.slice(-4), await retained()]).toEqual(["here", "gone"]);
+  });
+
   test("is published once by the other servers when its server loses power", async () => {
     const { world, seen, retained } = await watched("a cluster");
     await world.connect("device", fields, 1);

@@ -37,6 +37,7 @@ const keys = {
   traceDestination: "Nats-Trace-Dest",
   mqttOverdraft: "Nmqtt-Overdraft",
   mqttRetainedAt: "Nmqtt-RTime",
+  mqttRetainedWill: "Nmqtt-RWill",
   restriction: "Midge-Restricted",
   repeated: "Midge-Repeated",
 } as const;

@@ -66,7 +66,7 @@ export function expectedMessageIdRefusal(draft: MessageDraft, view: StreamView):
 
 /**
  * A retained MQTT message may have waited in a partition, while its publisher moved to another
- * server and published a newer one.
+ * server and published a newer one. A will counts as late however short its delay was.
  */
 export function lateRetainedRefusal(
   draft: MessageDraft,
@@ -79,13 +79,16 @@ export function lateRetainedRefusal(
 ): ApiError | null {
   const atMillis =
     config.name === mqttRetainedStream ? draft.headers.number(natsHeader.mqttRetainedAt) : null;
-  if (atMillis === null || clock.wallMillis() - atMillis < mqttLateMillis) {
+  const isWill = atMillis !== null && draft.headers.has(natsHeader.mqttRetainedWill);
+  if (atMillis === null || (!isWill && clock.wallMillis() - atMillis < mqttLateMillis)) {
     return null;
   }
   const sequence = view.lastSequenceOf(draft.subject);
   // A message that is still being replicated cannot be read.
-  const last =
-    sequence > store.state.lastSequence ? null : lastMessageOf(draft.subject, view, store);
+  if (sequence > store.state.lastSequence) {
+    return isWill ? apiErrors.streamWrongLastSequence(sequence) : null;
+  }
+  const last = lastMessageOf(draft.subject, view, store);
   if (last === null) {
     return null;
   }
