@@ -5,7 +5,7 @@ import { seeds } from "../../support/seeds.ts";
 import { variants } from "../../support/sequences/breaks.ts";
 import type { Script } from "../../support/sequences/script.ts";
 import { failuresOf, playBoth, scriptOf, variantOf } from "../../support/sequences/sequence-run.ts";
-import { simulatedServers } from "./simulated-sequences.ts";
+import { runSequence, simulatedServers } from "./simulated-sequences.ts";
 
 const batches = [...Map.groupBy(seeds(4 * variants.length), variantOf)];
 
@@ -23,6 +23,12 @@ test.each(batches.map(([variant, batch]) => [variant.name, batch, variant] as co
     }
   },
   300_000,
+);
+
+test.each([49_669_531, 74_839_323, 74_839_357])(
+  "a scale-down keeps the messages that wait for redelivery (seed %d)",
+  async (seed) => expect(await runSequence(seed)).toBeUndefined(),
+  60_000,
 );
 
 test.each(variants.filter(({ name }) => name === "stop" || name === "kill"))(

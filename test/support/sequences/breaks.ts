@@ -164,6 +164,19 @@ export class Breaks implements Disposable {
     }
   }
 
+  /**
+   * A file stream with one replica left leaves its Raft group a moment after the break, which
+   * restarts its consumers.
+   */
+  async untilDemoted(name: string): Promise<void> {
+    await this.connection.required(
+      `STREAM.INFO.${name}`,
+      null,
+      ({ config, cluster }) =>
+        config.num_replicas > 1 || config.storage === "memory" || !cluster?.raft_group,
+    );
+  }
+
   /** Waits until the stream has a leader and all its replicas are current. */
   #placed(name: string, fits: (cluster: Json) => boolean = (): boolean => true): Promise<Json> {
     const isReady = (one: Json): boolean => one.current || one.name === `s${this.#away}`;

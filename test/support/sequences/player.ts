@@ -44,6 +44,12 @@ const settleMillis = 1500;
 /** A consumer that has just started queues its overdue redeliveries from a timer. */
 const dueTimerMillis = 2;
 
+/**
+ * These steps can miss the queued redeliveries of a consumer that is restarting, so they wait for
+ * the end of a scale-down. All other steps may run during it.
+ */
+const deliveringKinds: readonly Step["kind"][] = ["fetch", "timeout", "drain"];
+
 function observation(values: Readonly<Record<string, unknown>>): Observation {
   const entries = Object.entries(values);
   return Object.fromEntries(entries.map(([key, value]) => [key, JSON.stringify(value ?? null)]));
@@ -65,6 +71,7 @@ export class Player {
   #expected: readonly Observation[];
   readonly #hasOracle: boolean;
   #isStuck = false;
+  #mayBeDemoted = false;
   /** The stream's leader after its creation or the last break. */
   #leader: string | undefined;
 
@@ -119,12 +126,18 @@ export class Player {
   }
 
   async #perform(step: Step): Promise<Readonly<Record<string, unknown>>> {
+    if (this.#mayBeDemoted && deliveringKinds.includes(step.kind)) {
+      this.#mayBeDemoted = false;
+      await this.#breaks.untilDemoted(this.#name);
+      await this.#connection.pause(dueTimerMillis);
+    }
     if ("consumer" in step) {
       return { [`result:${step.consumer}`]: await this.#consumers.perform(step) };
     }
     switch (step.kind) {
       case "break":
         await this.#breaks.disturbStream(this.#name);
+        this.#mayBeDemoted ||= this.#breaks.kind === "scale" || this.#breaks.kind === "move";
         await this.#disturbCopy();
         await this.#connection.pause(dueTimerMillis);
         for (const consumer of this.#model.consumers.values()) {
