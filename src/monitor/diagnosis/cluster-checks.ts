@@ -39,6 +39,7 @@ export function jetStreamStopped({ name }: RosterEntry): Finding {
 }
 
 export function replicaDiverged({ subject, account, directory }: AsideData): Finding {
+  const warning = account === undefined ? "" : "; deleting the stream also deletes it";
   return {
     check: "replica_diverged",
     severity: "warning",
@@ -46,7 +47,7 @@ export function replicaDiverged({ subject, account, directory }: AsideData): Fin
     ...(account !== undefined && { account }),
     problem:
       "it had changes that the cluster lacks, as after a restore of volumes from different times, and was copied from the leader again",
-    advice: `the former data is in ${directory}; delete that directory if you do not need the undone changes`,
+    advice: `the former data is in ${directory}; delete that directory if you do not need the undone changes${warning}`,
   };
 }
 

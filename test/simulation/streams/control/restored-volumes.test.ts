@@ -159,6 +159,7 @@ test("the doctor names the data that was set aside, and a standalone server read
   world.start(2);
   expect(await world.becomesHealthy()).toBe(true);
   const advice = await world.adviceFor(2, /^replica_diverged .*LOG.* restore/);
+  expect(advice).toContain("deleting the stream also deletes it");
   const [directory = ""] = /\/data\/\S*\d/.exec(advice) ?? [];
   world.copyStore(2, 3);
   world.start(
