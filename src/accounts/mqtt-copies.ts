@@ -19,6 +19,7 @@ export function denyingMqttCopies(lists: SubjectLists): SubjectLists {
   ];
   const named = subjectsOfEntries(allow ?? []).filter((entry) => entry.startsWith("$MQTT."));
   const isNamed = (copy: string): boolean =>
+    named.length > 0 &&
     subjectsOfEntries([copy]).some((pattern) => named.some((entry) => collide(entry, pattern)));
   return { allow, deny: [...deny, ...copies.filter((copy) => !isNamed(copy))] };
 }
