@@ -69,6 +69,7 @@ interface Write {
   time: string;
   /** Whether `time` has been converted to the clock of the stream's leader. */
   hasLeaderTime: boolean;
+  readonly isWill: boolean;
   /** Is set for a will, until the stream has rejected it once. */
   check: WillCheck | undefined;
   readonly callbacks: ((isStored: boolean) => void)[];
@@ -125,6 +126,7 @@ export class RetainedMessages {
       begunMillis: this.#deps.clock.monotonicMillis(),
       time: String(Math.floor(this.#deps.clock.wallMillis())),
       hasLeaderTime: false,
+      isWill: check !== undefined,
       check,
       callbacks: [onDone],
       successor: null,
@@ -138,6 +140,16 @@ export class RetainedMessages {
     this.#last = write;
     this.#backlogBytes += writeOverheadBytes + messageBytes(message);
     this.#send(write);
+  }
+
+  /** Sends unfinished wills as ordinary messages, because a stopping server cannot check them. */
+  flushWills(): void {
+    for (const write of this.#writes.values()) {
+      if (write.isWill) {
+        write.check = undefined;
+        this.#send(write);
+      }
+    }
   }
 
   #send(write: Write): void {

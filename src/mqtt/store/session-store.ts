@@ -346,8 +346,6 @@ export class SessionStore implements StateListener, Disposable {
     const hasMoved = (): boolean =>
       (this.state.sessions.get(client)?.owner?.server ?? server) !== server;
     const isAssigned = (): boolean => this.state.pendingWills.get(client)?.server === server;
-    const afterRead = (onDone: () => void): void =>
-      this.submitForWill(will, client, { operation: null, onDone });
     const onPublished = (): void => {
       if (this.#unconfirmed.delete(client)) {
         this.#confirmWill(client);
@@ -355,7 +353,10 @@ export class SessionStore implements StateListener, Disposable {
     };
     // The client may connect to another server while the retained copy is on its way.
     const check: WillCheck = (onChecked) =>
-      afterRead(() => onChecked(isPending ? isAssigned() : !hasMoved()));
+      this.writer.submit({
+        operation: null,
+        onDone: () => onChecked(isPending ? isAssigned() : !hasMoved()),
+      });
     const publish = (): void => {
       if (isPending) {
         this.#unconfirmed.add(client);
@@ -366,10 +367,13 @@ export class SessionStore implements StateListener, Disposable {
     if (!isShared || (isConnectedHere(client) && !hasMoved())) {
       publish();
     } else {
-      afterRead(() => {
-        if (isPending ? isAssigned() : !this.state.sessions.get(client)?.owner) {
-          publish();
-        }
+      this.submitForWill(will, client, {
+        operation: null,
+        onDone: () => {
+          if (isPending ? isAssigned() : !this.state.sessions.get(client)?.owner) {
+            publish();
+          }
+        },
       });
     }
   }
@@ -405,6 +409,7 @@ export class SessionStore implements StateListener, Disposable {
 
   flushWills(): void {
     const { server, onWill } = this.#deps;
+    this.retained.flushWills();
     for (const { will, client } of this.#awaitedWills) {
       if ((this.state.sessions.get(client)?.owner?.server ?? server) === server) {
         onWill(will);

@@ -185,6 +185,50 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
   });
 });
 
+test.each([55, 60, 63, 65, 67, 70, 75])(
+  "wills that share a topic are published once if a server stops after %d ms",
+  async (millis) => {
+    const world = await MqttWorld.start("a cluster");
+    const watcher = await world.connect("watcher", {}, 0);
+    await world.say(watcher, subscribe("state"));
+    const devices = Array.from({ length: 20 }, (_, at) => {
+      const wire = new Wire(world.outside, 1 + (at % 2));
+      wire.send(hello(`d${at}`, { will }) + online);
+      return wire;
+    });
+    await world.run(1000);
+    watcher.take();
+    world.servers.delay(3, 2);
+    for (const device of devices) {
+      device.drop();
+    }
+    await world.run(millis);
+    await world.servers.finish(world.servers.at(1).stop());
+    await world.run(12_000);
+    expect(watcher.take().length).toBe(20);
+  },
+);
+
+test.each([14, 16, 17, 18, 19, 20, 22])(
+  "a will is retained if its leaf node, whose clock is behind, stops after %d ms",
+  async (millis) => {
+    const world = await MqttWorld.start("leaf nodes without JetStream");
+    const other = await world.connect("other", {}, 2);
+    await world.say(other, subscribe("state"));
+    world.servers.simulation.machine(ip(1)).wallOffsetMillis = -700;
+    const device = await world.connect("device", { will }, 1);
+    await world.say(other, online);
+    world.servers.delay(3, 2);
+    device.drop();
+    await world.run(millis);
+    await world.servers.finish(world.servers.at(1).stop());
+    await world.run(20_000);
+    const late = await world.connect("late", {}, 2);
+    const retained = (await world.say(late, subscribe("state")))[1]?.slice(-4);
+    expect(`${other.take().length} ${retained}`).toBe("1 gone");
+  },
+);
+
 test("a clean session with a will is not listed, and cannot be resumed", async () => {
   const world = await MqttWorld.start("a cluster");
   await world.connect("device", { will });
