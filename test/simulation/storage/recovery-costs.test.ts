@@ -218,11 +218,14 @@ test.each([0, 300, 2000, 20_000])(
     const { messages, subjects, bytes } = rig.store.state;
     rig.killAndRecover(2000);
     expect(rig.store.state).toMatchObject({ messages, subjects, bytes });
-    expect(rig.notices.filter((text) => text.includes("scanning")).length).toBeLessThan(8);
+    const takeScanSteps = (): number =>
+      rig.notices.splice(0).filter((text) => text.includes("scanning")).length;
+    const stepsWithCheckpoint = takeScanSteps();
     await rig.time.run(20_000);
     expect(rig.segmentBytes).toBeLessThan(fullBytes - mebibyte / 2);
-    rig.killAndRecover(0, () => rig.disk.remove(`${messagesDirectory}/index`));
+    rig.killAndRecover(2000, () => rig.disk.remove(`${messagesDirectory}/index`));
     expect([rig.store.state, rig.store.lost]).toMatchObject([{ messages, subjects, bytes }, null]);
+    expect(stepsWithCheckpoint).toBeLessThan(takeScanSteps() * 0.6);
   },
   60_000,
 );
