@@ -27,6 +27,8 @@ const pollMillis = 250;
 /** A follower subscribes to direct gets, or stops doing so, within this time. */
 const followerTickMillis = 1000;
 const maxPolls = 80;
+/** An unreplicated consumer has written its unacknowledged deliveries after this time. */
+const deliveryWriteMillis = 110;
 /**
  * Timestamps other than those of the settings, and the consumer's creation time in a dead letter's
  * id.
@@ -99,6 +101,7 @@ class HistoryRun {
   #isInMemory = false;
   #owesLastingFailure: boolean;
   #syncs = 0;
+  #deliveriesWrittenMillis = 0;
 
   constructor(
     seed: number,
@@ -194,7 +197,15 @@ class HistoryRun {
     if (persistMode === "async") {
       this.#faults.endings = ["kill", "stop"];
     }
-    return (await this.#player.play([step]))[0]?.replies;
+    const [played] = await this.#player.play([step]);
+    if (this.#scope.replicas === 1 && step.kind === "fetch") {
+      this.#deliveriesWrittenMillis = this.#nowMillis + deliveryWriteMillis;
+    }
+    return played?.replies;
+  }
+
+  get #nowMillis(): number {
+    return this.#cluster.simulation.time.monotonicMillis();
   }
 
   /** Acknowledges only after the subscription has ended, so that no delivery is lost with it. */
@@ -242,6 +253,9 @@ class HistoryRun {
 
   async #takeBreak(next: Chapter | undefined): Promise<void> {
     if (this.#expected !== null) {
+      if (this.#nowMillis < this.#deliveriesWrittenMillis) {
+        await this.#cluster.pause(this.#deliveriesWrittenMillis - this.#nowMillis);
+      }
       await this.#disturb(next);
       await this.#untilServing();
     }
