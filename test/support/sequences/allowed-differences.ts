@@ -44,7 +44,11 @@ export function allowanceFor(model: StreamModel, difference: Difference): string
     if (difference.hasOracle && undelivered.length === Number(seen)) {
       return "nats-server's num_pending differs from the model";
     }
-    return ifGranted(isLower ? "last_per_subject" : "changed filter");
+    const hasLostInitial = !consumer.initial.isSubsetOf(model.stored);
+    return (
+      ifGranted(isLower ? "last_per_subject" : "changed filter") ||
+      (hasLostInitial ? ifGranted("last_per_subject") : "")
+    );
   }
   if (aspect === "unacknowledged") {
     // nats-server does not go back for the jobs of added subjects.
