@@ -37,25 +37,35 @@ export function allowanceFor(model: StreamModel, difference: Difference): string
   if (consumer === undefined) {
     return "";
   }
-  const ifGranted = (reason: Allowance): string => (consumer.allowances.has(reason) ? reason : "");
-  const isLower = Number(seen) < Number(wanted);
   if (aspect === "pending") {
-    const undelivered = model.owedTo(consumer).filter((one) => !consumer.deliveries.has(one));
-    if (difference.hasOracle && undelivered.length === Number(seen)) {
-      return "nats-server's num_pending differs from the model";
-    }
-    const hasLostInitial = !consumer.initial.isSubsetOf(model.stored);
-    return (
-      ifGranted(isLower ? "last_per_subject" : "changed filter") ||
-      (hasLostInitial ? ifGranted("last_per_subject") : "")
-    );
+    return forPending(model, consumer, difference);
   }
   if (aspect === "unacknowledged") {
     // nats-server does not go back for the jobs of added subjects.
     const hasGoneBack = difference.hasOracle && model.config.retention === "workqueue";
-    return isLower || hasGoneBack ? ifGranted("changed filter") : "";
+    return Number(seen) < Number(wanted) || hasGoneBack
+      ? ifGranted(consumer, "changed filter")
+      : "";
   }
   return ["fetch", "timeout", "drain"].includes(step) ? forDeliveries(consumer, difference) : "";
+}
+
+function ifGranted({ allowances }: ConsumerModel, reason: Allowance): string {
+  return allowances.has(reason) ? reason : "";
+}
+
+function forPending(model: StreamModel, consumer: ConsumerModel, difference: Difference): string {
+  const seen = Number(difference.seen);
+  const undelivered = model.owedTo(consumer).filter((one) => !consumer.deliveries.has(one));
+  if (difference.hasOracle && undelivered.length === seen) {
+    return "nats-server's num_pending differs from the model";
+  }
+  const hasLostInitial = !consumer.initial.isSubsetOf(model.stored);
+  const mayListAgain = seen < Number(difference.wanted) || hasLostInitial;
+  return (
+    (seen > Number(difference.wanted) ? ifGranted(consumer, "changed filter") : "") ||
+    (mayListAgain ? ifGranted(consumer, "last_per_subject") : "")
+  );
 }
 
 function evictsPerSubject({ config }: StreamModel): boolean {
