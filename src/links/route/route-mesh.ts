@@ -672,12 +672,11 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
 }
 
 /**
- * nats-server applies imports to its own copy of a hub's message. A server that keeps rejecting
- * this one is admitted for a moment at each attempt, but passes nothing on.
+ * nats-server applies imports to its own copy of a hub's message. A server that rejects this one
+ * is admitted for a moment at each attempt, but passes nothing on.
  */
 function sharesImports({ info, routes }: RoutedServer): boolean {
-  const isAccepted = ({ isProven, dialTarget }: RouteSession): boolean =>
-    isProven || dialTarget?.target.isRefusing !== true;
+  const isAccepted = ({ isProven, isDialled }: RouteSession): boolean => isProven || !isDialled;
   return !info.go.startsWith("go") && routes.some(isAccepted);
 }
 

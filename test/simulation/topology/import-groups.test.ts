@@ -156,15 +156,18 @@ test("the remaining server of a pair misses nothing while the other is away and 
   await fleet.expectAll([1, 2], 50);
 });
 
-test("servers that reject each other's routes share no group", async () => {
+test.each([
+  [1, 2],
+  [2, 1],
+])("server %d shares no group with server %d, whose route it rejects", async (seed, dialler) => {
   const fleet = new Fleet([[], []]);
   const secured = (password: string, routes: readonly number[]): string =>
     edge(routes).replace(
       "port: 6222",
       `port: 6222, authorization { user: r, password: ${password} }`,
     );
-  fleet.servers.reload(1, secured("one", []));
-  fleet.servers.reload(2, secured("other", [1]));
+  fleet.servers.reload(seed, secured("one", []));
+  fleet.servers.reload(dialler, secured("other", [seed]));
   await fleet.servers.run(5000);
   await fleet.expectAll([1, 2], 2500);
 });
