@@ -198,8 +198,13 @@ export class MqttRun {
               `${to.name} has ${to.received.get(from.name)} of ${from.published} from ${from.name}`,
           ),
       );
-    // The workload exceeds the thinnest line, so a distant server may still be reading the log.
-    await advance(60_000, false, () => missing().length + disagreements(world).length === 0);
+    // The workload exceeds the thinnest line, so a distant server may still be writing or reading
+    // the log.
+    await advance(
+      60_000,
+      false,
+      () => workloads.isIdle && missing().length + disagreements(world).length === 0,
+    );
     // Long enough for the sessions of failed servers to be abandoned.
     await advance(15_000, false);
     const nats = await world.nats();

@@ -19,6 +19,8 @@ class Member {
   readonly codes: Map<number, number> = new Map();
   isReady = false;
   acknowledges = true;
+  /** The packet identifier of its last PUBLISH on this connection, until that is acknowledged. */
+  awaitedId: number | null = null;
   readonly #world: MqttWorld;
   readonly #name: string;
   readonly #filter: string;
@@ -57,6 +59,7 @@ class Member {
   drop(): void {
     this.#wire?.drop();
     this.isReady = false;
+    this.awaitedId = null;
   }
 
   send(packet: string): void {
@@ -75,6 +78,7 @@ class Member {
       wire.send(ack(0x40, twoBytesAt(twoBytesAt(0) + 2)));
     } else if (type === 4) {
       this.codes.set(twoBytesAt(0), body.charCodeAt(2) || 0);
+      this.awaitedId = this.awaitedId === twoBytesAt(0) ? null : this.awaitedId;
     }
     this.isReady ||= type === 9;
   }
@@ -125,6 +129,11 @@ export class Workloads {
     return this.#members.every(({ isReady }) => isReady);
   }
 
+  /** The servers have answered all that the producer has sent. */
+  get isIdle(): boolean {
+    return this.#producer.awaitedId === null;
+  }
+
   step(mayPublish: boolean): void {
     if (mayPublish && !this.#isAway) {
       this.#absent.drop();
@@ -148,6 +157,7 @@ export class Workloads {
       const payload = String(id).padStart(topic === "bulk" ? bulkBytes : 0);
       const retain = topic.startsWith("value");
       this.#producer.send(publishPacket(topic, payload, { level: 5, qos: 1, id, retain }));
+      this.#producer.awaitedId = id;
     }
   }
 
