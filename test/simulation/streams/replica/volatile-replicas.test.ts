@@ -105,8 +105,8 @@ test("after all replicas stop, the stream is empty and has the latest consumers"
 const large: readonly string[] = Array.from({ length: 8 }, () => "x".repeat(270_000));
 
 /**
- * Server 2 falls behind. While it receives a snapshot from server 0, these servers lose power, and
- * then they restart. Servers 0 and 1 do so with write caching as their default.
+ * Server 2 falls behind. While it receives a snapshot from the leader, these servers lose power,
+ * and then they restart. Servers 0 and 1 do so with write caching as their default.
  */
 async function interruptCopy(cluster: StreamCluster, failed: readonly number[]): Promise<void> {
   await lead(cluster, 0, "S");
@@ -114,6 +114,7 @@ async function interruptCopy(cluster: StreamCluster, failed: readonly number[]):
   await publish(cluster, 0, "S", large);
   await cluster.pause(4000);
   cluster.delayFrom(2, 0, 1);
+  cluster.delayFrom(2, 1, 1);
   cluster.start(2);
   const copied = (): number => localReplicas(cluster, "S").get(2)?.store.state.messages ?? 0;
   while (copied() < 2) {
