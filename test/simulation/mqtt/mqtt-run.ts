@@ -219,8 +219,10 @@ export class MqttRun {
       ...missing(),
       ...(await storedProblems(world, devices, retained)),
       ...(await workloads.problems(retained)),
-      ...disagreements(world),
     ];
+    // The acknowledgements of the last jobs may still be on their way to a distant server.
+    await advance(5000, false, () => disagreements(world).length === 0);
+    problems.push(...disagreements(world));
     if (problems.length > 0 || devices.some(({ published }) => published === 0)) {
       throw new Error(problems.join("\n") || "a device published nothing");
     }
