@@ -13,11 +13,8 @@ const passes = [
 ] as const;
 
 /** Prints the table, and returns the rows that failed or cost too much. */
-async function rejectedRows(
-  options: readonly string[],
-  executables: readonly string[],
-): Promise<string[]> {
-  const costs = Bun.spawn([generator("costs"), `-max=${maxRatio}`, ...options, ...executables]);
+async function rejectedRows(command: string[]): Promise<string[]> {
+  const costs = Bun.spawn(command);
   let table = "";
   for await (const text of costs.stdout.pipeThrough(new TextDecoderStream())) {
     process.stdout.write(text);
@@ -34,14 +31,16 @@ async function rejectedRows(
 
 const servers = [compiled(root), previousRelease()];
 for (const { size, warm, rounds } of passes) {
-  const flags = ["-reuse", `-warm=${warm}`, `-rounds=${rounds}`, ...process.argv.slice(2)];
-  const suspects = await rejectedRows([...flags, `-size=${size}`], servers);
+  const flags = [`-max=${maxRatio}`, `-warm=${warm}`, `-rounds=${rounds}`];
+  const program = [generator("costs"), ...flags, ...process.argv.slice(2)];
+  const suspects = await rejectedRows([...program, "-reuse", `-size=${size}`, ...servers]);
   if (suspects.length > 0) {
-    // Among so many short measurements, a few exceed the limit by chance.
-    const confirmed = await rejectedRows(
-      [...flags, "-runs=3", `-rounds=${2 * rounds}`, `-only=${suspects.join()}`],
-      servers,
-    );
+    // The speed of a virtual CPU varies by more than the limit from one run to the next. Builds
+    // that run at the same time on one CPU see the same speed.
+    const confirmed = await rejectedRows([
+      ...["taskset", "-c", "0", ...program, "-together"],
+      ...["-runs=3", `-rounds=${2 * rounds}`, `-only=${suspects.join()}`, ...servers],
+    ]);
     process.exitCode ||= confirmed.length > 0 ? 1 : 0;
   }
 }
