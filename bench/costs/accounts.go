@@ -103,13 +103,13 @@ type tenant struct {
 }
 
 func newTenant() tenant {
-	key := must(nkeys.CreateAccount())
+	key := must(nkeys.CreateAccount(nkeys.AlgEd25519))
 	return tenant{key, jwt.NewAccountClaims(must(key.PublicKey()))}
 }
 
 // newUser returns the public key and the credentials of a new user.
 func (t tenant) newUser() (string, nats.Option) {
-	key := must(nkeys.CreateUser())
+	key := must(nkeys.CreateUser(nkeys.AlgEd25519))
 	id := must(key.PublicKey())
 	return id, nats.UserJWTAndSeed(must(jwt.NewUserClaims(id).Encode(t.key)), string(must(key.Seed())))
 }
@@ -117,7 +117,7 @@ func (t tenant) newUser() (string, nats.Option) {
 func (t tenant) login() nats.Option { _, login := t.newUser(); return login }
 
 func (r *rig) startOperator(preloaded ...tenant) operator {
-	key, system := must(nkeys.CreateOperator()), newTenant()
+	key, system := must(nkeys.CreateOperator(nkeys.AlgEd25519)), newTenant()
 	var preload strings.Builder
 	for _, t := range append(preloaded, system) {
 		fmt.Fprintf(&preload, "%s: %q\n", t.claims.Subject, must(t.claims.Encode(key)))

@@ -83,13 +83,13 @@ var topologies = map[string]topology{
 		return url, url, trust
 	},
 	"nkey": func(r *rig) (string, string, nats.Option) {
-		user := must(nkeys.CreateUser())
+		user := must(nkeys.CreateUser(nkeys.AlgEd25519))
 		url := r.start(fmt.Sprintf("authorization { users: [{nkey: %s}] }", must(user.PublicKey())))
 		r.login = []nats.Option{nats.Nkey(must(user.PublicKey()), user.Sign)}
 		return url, url, r.login[0]
 	},
 	"callout-xkey": func(r *rig) (string, string, nats.Option) {
-		issuer, curve := must(nkeys.CreateAccount()), must(nkeys.CreateCurveKeys())
+		issuer, curve := must(nkeys.CreateAccount(nkeys.AlgEd25519)), must(nkeys.CreateCurveKeys(nkeys.AlgX25519))
 		url := r.start(fmt.Sprintf("authorization { timeout: 10, users: [{user: a, password: a}], auth_callout { issuer: %s, xkey: %s, auth_users: [a] } }", must(issuer.PublicKey()), must(curve.PublicKey())))
 		service := r.dial("a:a@" + url)
 		must(service.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
@@ -105,7 +105,7 @@ var topologies = map[string]topology{
 		return "b:b@" + url, "b:b@" + url, nil
 	},
 	"jwt": func(r *rig) (string, string, nats.Option) {
-		operator, account, user := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
+		operator, account, user := must(nkeys.CreateOperator(nkeys.AlgEd25519)), must(nkeys.CreateAccount(nkeys.AlgEd25519)), must(nkeys.CreateUser(nkeys.AlgEd25519))
 		id := must(account.PublicKey())
 		url := r.start(fmt.Sprintf("operator: %q\nresolver: MEMORY\nresolver_preload { %s: %q }",
 			must(jwt.NewOperatorClaims(must(operator.PublicKey())).Encode(operator)), id, must(jwt.NewAccountClaims(id).Encode(operator))))

@@ -32,12 +32,12 @@ var libraries = []library{
 	{name: "js", ways: "consume fetch next pinned push queue flow ordered ordered-fetch ordered-push watch",
 		needs: "Bun and `bun install`", build: "test -d ../../node_modules/@nats-io", command: jsCommand},
 	{name: "py", ways: "fetch batch endless pinned push push-sync queue flow ordered-push watch",
-		needs: "Python and `pip install nats-py`", command: pyCommand},
+		needs: "Python 3.15 and `pip install nats-py`", command: pyCommand},
 	{name: "java", ways: "consume iterate fetch next no-wait pinned sub-fetch sub-iterate reader endless " +
 		"push push-sync queue flow ordered ordered-fetch ordered-push watch",
-		needs: "JDK 17 and Maven",
+		needs: "JDK 25 and Maven 3.10",
 		build: "test -f " + jnats + " || mvn -B -q dependency:copy -Dartifact=io.nats:jnats:" + jnatsVersion + " -DoutputDirectory=build || exit\n" +
-			"test build/Readers.class -nt java/Readers.java || javac -cp " + jnats + " -d build java/Readers.java",
+			"test build/Readers.class -nt java/Readers.java || javac --release 25 -cp " + jnats + " -d build java/Readers.java",
 		command: new("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp build:" + jnats + " Readers")},
 	{name: "rust", ways: "consume batch endless no-wait sequence pinned push queue flow ordered ordered-push watch",
 		needs: "Cargo", build: "cargo build -q --locked --manifest-path rust/Cargo.toml --target-dir build", command: new("build/debug/readers")},
@@ -49,7 +49,7 @@ var libraries = []library{
 }
 
 const (
-	jnatsVersion = "2.26.4"
+	jnatsVersion = "2.27.0"
 	jnats        = "build/jnats-" + jnatsVersion + ".jar"
 )
 
