@@ -253,7 +253,7 @@ function writeNumber(target: usize, value: u64): usize {
     left = tens;
   }
   // The remaining digits use 32-bit division, which is much faster.
-  for (let rest = <u32>left; pointer > target; ) {
+  for (let rest = <u32>left; pointer > target;) {
     const tens = rest / 10;
     store<u8>(--pointer, <u8>(48 + (rest - tens * 10)));
     rest = tens;

@@ -141,7 +141,7 @@ function readPlainHeaders(row: Row): bool {
     return false;
   }
   const end = header + row.headerLength;
-  for (let line = header + VERSION_LINE_BYTES; line < end; ) {
+  for (let line = header + VERSION_LINE_BYTES; line < end;) {
     const stop = lineStop(line, end);
     if (stop == end || load<u8>(stop - 1) != CR) {
       return false;

@@ -121,7 +121,7 @@ export function isMuted(): bool {
     return false;
   }
   const hash = hashBytes(message.subject, message.subjectLength, message.account.index);
-  for (let record: usize = load<u32>(headOf(tallies, hash)); record != 0; ) {
+  for (let record: usize = load<u32>(headOf(tallies, hash)); record != 0;) {
     const tally = changetype<Tally>(record);
     if (tally.mutes != 0 && isOfMessage(tally, hash)) {
       return true;

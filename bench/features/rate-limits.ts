@@ -53,7 +53,7 @@ async function flood(port: number): Promise<void> {
  */
 async function p99Of(wire: Wire, millis: number): Promise<number> {
   const times: number[] = [];
-  for (const end = performance.now() + millis; performance.now() < end; ) {
+  for (const end = performance.now() + millis; performance.now() < end;) {
     const sent = performance.now();
     wire.write("PUB other 0\r\n\r\n");
     await wire.settle();

@@ -60,7 +60,7 @@ async function measure(name: string, setting: string): Promise<void> {
   const percent = (processMicros(program.pid) - microsBefore) / seconds / 1e4;
   const rate = ((await scrubbedBytes(port)) - bytesBefore) / (performance.now() - started) / 1000;
   const times: number[] = [];
-  for (const end = performance.now() + probeMillis; performance.now() < end; ) {
+  for (const end = performance.now() + probeMillis; performance.now() < end;) {
     const sent = performance.now();
     await client.wire.settle();
     times.push(performance.now() - sent);

@@ -62,7 +62,7 @@ export async function besideSlowSubscriber(
   const delays: number[] = [];
   const receivedMillis = (): number =>
     Math.floor(healthy.receivedBytes / deliveredBytes) * gapMillis;
-  for (let sent = 0; receivedMillis() < millis && (delays.at(-1) ?? 0) < maxDelayMillis; ) {
+  for (let sent = 0; receivedMillis() < millis && (delays.at(-1) ?? 0) < maxDelayMillis;) {
     const now = performance.now() - startedAt;
     delays.push(Math.max(0, now - receivedMillis()));
     const count = Math.min(500, Math.ceil(now / gapMillis) - sent);

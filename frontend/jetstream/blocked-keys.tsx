@@ -70,7 +70,7 @@ async function retryAll(
   onRetried: () => void,
 ): Promise<void> {
   const last = consumer.delivered.stream_seq;
-  for (let from: number | null = 1; from !== null && from <= last; ) {
+  for (let from: number | null = 1; from !== null && from <= last;) {
     const path = pathOf("dashboard/stream", {
       account,
       name: stream,

@@ -40,7 +40,7 @@ async function subjectsOf(stream: string, keys: string, offset: number): Promise
 async function searchKeys(stream: string, text: string, signal: AbortSignal): Promise<Subjects> {
   const found = new Set(keyPattern.test(text) ? (await subjectsOf(stream, text, 0)).subjects : []);
   let isPartial = true;
-  for (let offset = 0; isPartial && offset < maxSearchedKeys; ) {
+  for (let offset = 0; isPartial && offset < maxSearchedKeys;) {
     signal.throwIfAborted();
     const { total, subjects } = await subjectsOf(stream, ">", offset);
     for (const subject of subjects.filter((one) => keyOf(one).includes(text))) {

@@ -69,7 +69,7 @@ async function pageOf(
 
 async function allSequences(listed: Listed, signal: AbortSignal): Promise<readonly number[]> {
   const sequences: number[] = [];
-  for (let isFull = true; isFull; ) {
+  for (let isFull = true; isFull;) {
     signal.throwIfAborted();
     const page = await pageOf(listed, (sequences.at(-1) ?? 0) + 1);
     sequences.push(...page.map(({ seq }) => seq));

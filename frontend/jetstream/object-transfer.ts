@@ -101,7 +101,7 @@ export class ObjectStore {
     const hash = sha256.create();
     const parts: Blob[] = [];
     let received = 0;
-    for (let from = 1; parts.length < (object.chunks ?? 0); ) {
+    for (let from = 1; parts.length < (object.chunks ?? 0);) {
       const chunks = await messagesOf(this.#stream, {
         subject,
         from,

@@ -87,7 +87,7 @@ function ObjectActions({
 /** Reads on past the markers of deleted objects, until the page is full. */
 async function pageOfObjects(stream: string, start: number, signal: AbortSignal): Promise<Row[]> {
   const rows: Row[] = [];
-  for (let before = start; before > 1 && rows.length < pageSize; ) {
+  for (let before = start; before > 1 && rows.length < pageSize;) {
     signal.throwIfAborted();
     const page = await messagesOf(stream, { subject: metadataSubjects, before, count: pageSize });
     for (const { bytes: json, time, seq, subject } of page) {

@@ -28,7 +28,7 @@ interface Unused {
 async function findUnused(stream: string, signal: AbortSignal): Promise<readonly Unused[]> {
   const { counts } = await subjectCounts(stream, "$O.*.C.>");
   const left = new Map(counts.map((one) => [one[0].split(".").at(-1), one]));
-  for (let from = 1; from > 0 && left.size > 0; ) {
+  for (let from = 1; from > 0 && left.size > 0;) {
     signal.throwIfAborted();
     const page = await messagesOf(stream, {
       subject: metadataSubjects,

@@ -111,7 +111,7 @@ export class BackupApi {
   listStreams(): Promise<readonly ListedStream[]> {
     return this.retrying(async () => {
       const streams: ListedStream[] = [];
-      for (let total: number | null = null; streams.length < (total ?? 1); ) {
+      for (let total: number | null = null; streams.length < (total ?? 1);) {
         const page = new Fields(await this.request("STREAM.LIST", { offset: streams.length }));
         const listed = streamsIn(page);
         total ??= page.number("total", 0);

@@ -78,7 +78,7 @@ export function lengthOfAll(parts: readonly Uint8Array[]): number {
 /** Returns how many numbers of an ascending list are less than `limit`. */
 export function countBelow(ascending: ArrayLike<number>, limit: number): number {
   let low = 0;
-  for (let high = ascending.length; low < high; ) {
+  for (let high = ascending.length; low < high;) {
     const middle = (low + high) >>> 1;
     if ((ascending[middle] ?? 0) < limit) {
       low = middle + 1;

@@ -178,7 +178,7 @@ export class SequenceSet {
 
   /** The first number from `from` on that is not in the set. */
   nextAbsent(from: number): number {
-    for (let sequence = from; ; ) {
+    for (let sequence = from; ;) {
       const key = keyOf(sequence);
       const piece = this.#pieceOf(key);
       if (piece === undefined) {
@@ -194,7 +194,7 @@ export class SequenceSet {
 
   /** The last number up to `upTo` that is not in the set; -1 when there is none. */
   previousAbsent(upTo: number): number {
-    for (let sequence = upTo; sequence >= 0; ) {
+    for (let sequence = upTo; sequence >= 0;) {
       const key = keyOf(sequence);
       const piece = this.#pieceOf(key);
       if (piece === undefined) {
@@ -230,7 +230,7 @@ export class SequenceSet {
    * `visit` must not modify the set.
    */
   eachRun(visit: (first: number, last: number) => boolean | undefined, from = 0): void {
-    for (let first = this.nextPresent(from); first >= 0; ) {
+    for (let first = this.nextPresent(from); first >= 0;) {
       const end = this.nextAbsent(first);
       if (visit(first, end - 1) === false) {
         return;

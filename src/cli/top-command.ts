@@ -222,7 +222,7 @@ async function watch(
   let startMillis = host.clock.monotonicMillis();
   print(escapes.open);
   try {
-    for (let result: Reports | string | null = first; result !== null; ) {
+    for (let result: Reports | string | null = first; result !== null;) {
       load = typeof result === "string" ? load : loadOf(result);
       const status =
         typeof result === "string" ? `Out of date: ${result}` : "Press Ctrl-C to quit.";

@@ -198,7 +198,7 @@ export class AccountSurvey {
     const fitting = Math.floor(maxBytesInTransit / this.#client.maxPayload) || 1;
     const readers = Math.min(maxConcurrentReads, fitting);
     const end = stream.lastSequence + 1;
-    for (let from = 1; from < end; ) {
+    for (let from = 1; from < end;) {
       const starts = Array.from({ length: readers }, (_, at) => from + at * sequencesPerReader);
       const ranges = await Promise.all(
         starts
@@ -217,7 +217,7 @@ export class AccountSurvey {
     end: number,
   ): Promise<{ found: SurveyedMessage[]; next: number }> {
     const found: SurveyedMessage[] = [];
-    for (let seq = start; seq < end; ) {
+    for (let seq = start; seq < end;) {
       const message = await this.#get(stream.name, seq, ">");
       const sequence = message.number("seq", Number.POSITIVE_INFINITY);
       if (sequence < seq) {

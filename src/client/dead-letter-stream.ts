@@ -67,7 +67,7 @@ export class DeadLetterStream {
       return info.refusal;
     }
     const last = new Fields(info.value.object("state") ?? {}).integer("last_seq", 0);
-    for (let from = 1; from <= last; ) {
+    for (let from = 1; from <= last;) {
       const page = await this.#read({ subject, from, count: pageSize });
       if (!page.ok) {
         return page.refusal;

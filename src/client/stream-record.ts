@@ -158,7 +158,7 @@ function* linesOf({ disk }: RecordDeps, path: string): Generator<string, void> {
   using file = disk.openFile(path, "read");
   const chunk = new Uint8Array(readBytes);
   let rest: Uint8Array = new Uint8Array(0);
-  for (let position = 0; position < file.size() && rest.length < maxLineBytes; ) {
+  for (let position = 0; position < file.size() && rest.length < maxLineBytes;) {
     rest = concatBytes([rest, chunk.subarray(0, file.read(chunk, 0, readBytes, position))]);
     position += readBytes;
     for (let end = rest.indexOf(lineFeed); end >= 0; end = rest.indexOf(lineFeed)) {

@@ -62,7 +62,7 @@ export async function awaitConnection(
   const maxWaitMillis = isOlderThanOrigin ? maxReconnectMillis : maxConnectMillis;
   const ofOrigin = (all: JsonObject): readonly Fields[] =>
     localOriginsIn(all).flatMap((one) => (one["name"] === origin ? new Fields(one) : []));
-  for (let waitedMillis = 0; ; ) {
+  for (let waitedMillis = 0; ;) {
     const info = await observer.describe(copy);
     if (!info.ok) {
       return info.refusal;

@@ -224,7 +224,7 @@ function readersIn(
 
 /** A stream follows the copies whose sources are withheld too, unless they source each other. */
 function* wavesOf(openings: readonly Opening[]): Generator<readonly Opening[]> {
-  for (let remaining = openings; remaining.length > 0; ) {
+  for (let remaining = openings; remaining.length > 0;) {
     const closed = new Set<Change | null>(remaining.map(({ update }) => update.change));
     const waits = ({ copies }: Opening): boolean => copies.some(({ change }) => closed.has(change));
     const ready = remaining.filter((opening) => !waits(opening));
@@ -285,7 +285,7 @@ function* roundsOf(
   changes: readonly Change[],
   queues: ReadonlySet<string>,
 ): Generator<readonly Change[]> {
-  for (let remaining = changes; remaining.length > 0; ) {
+  for (let remaining = changes; remaining.length > 0;) {
     const unworked = namesOf(remaining.filter(gainsSubjects)).intersection(queues);
     const incomplete = namesOf(remaining.filter(awaitsInterestRetention)).union(unworked);
     const copies = remaining.filter((one) => originsOf(one).some((name) => incomplete.has(name)));

@@ -10,14 +10,7 @@ import { goQuote, goQuoteCharacter } from "./go-quote.ts";
  * order from the text.
  */
 export type JsonValue =
-  | string
-  | number
-  | bigint
-  | boolean
-  | null
-  | JsonDecimal
-  | readonly JsonValue[]
-  | JsonMap;
+  string | number | bigint | boolean | null | JsonDecimal | readonly JsonValue[] | JsonMap;
 
 export type JsonMap = ReadonlyMap<string, JsonValue>;
 

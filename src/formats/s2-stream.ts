@@ -50,7 +50,7 @@ export class S2StreamWriter {
   }
 
   write(bytes: Uint8Array, start = 0, end: number = bytes.length): void {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const count = Math.min(end - at, writtenBlock - this.#filled);
       copyBytes(bytes, at, at + count, this.#block, this.#filled);
       this.#filled += count;

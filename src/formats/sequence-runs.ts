@@ -33,7 +33,7 @@ export function eachEncodedRun(
   visit: (first: number, last: number) => unknown,
 ): boolean {
   const reader = new VarintReader(bytes);
-  for (let end = 0; !reader.isAtEnd; ) {
+  for (let end = 0; !reader.isAtEnd;) {
     const first = end + reader.number();
     end = first + reader.number();
     if (reader.isBroken || end <= first || !Number.isSafeInteger(end)) {

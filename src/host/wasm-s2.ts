@@ -186,7 +186,7 @@ export class WasmS2 implements S2Codec {
 /** Copies forwards, so that overlapping ranges repeat the bytes just written. */
 function repeatBytes(bytes: Uint8Array, from: number, to: number, length: number): void {
   const end = to + length;
-  for (let at = to; at < end; ) {
+  for (let at = to; at < end;) {
     const count = Math.min(end - at, at - from);
     bytes.copyWithin(at, from, from + count);
     at += count;

@@ -446,7 +446,7 @@ async function* chunksOf(call: Call, chunkBytes: number): AsyncGenerator<Uint8Ar
   let chunk = new Uint8Array(chunkBytes);
   let filled = 0;
   for (let part = await call.readPart(); part !== null; part = await call.readPart()) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       const piece = part.subarray(at, at + chunkBytes - filled);
       chunk.set(piece, filled);
       at += piece.length;

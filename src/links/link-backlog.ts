@@ -102,7 +102,7 @@ export class LinkBacklog {
   }
 
   #send(maxBytes: number): void {
-    for (let left = maxBytes; left > 0; ) {
+    for (let left = maxBytes; left > 0;) {
       const [chunk] = this.#chunks;
       if (chunk === undefined) {
         return;

@@ -135,7 +135,7 @@ export class MirrorFeed implements Disposable {
         stream_name: temporary.name,
         config,
       });
-      for (let stored = position; stored < last; ) {
+      for (let stored = position; stored < last;) {
         const before = stored;
         await target.waitFor(stalledMillis, async () => {
           await target.sleep(Math.ceil(Math.min(batch.length, last - stored) / 1000));

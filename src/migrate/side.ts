@@ -218,7 +218,7 @@ export class Side {
     const subject = `${this.prefix}.${name}`;
     const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
     const end = this.deps.clock.monotonicMillis() + maxRetryMillis;
-    for (let timeouts = 1, creationRetries = 0; ; ) {
+    for (let timeouts = 1, creationRetries = 0; ;) {
       const reply = await this.send({
         subject,
         payload,

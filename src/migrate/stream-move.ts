@@ -392,7 +392,7 @@ export class StreamMove implements Disposable {
 
   async #feedUpTo(feed: MirrorFeed, stream: StreamInfo): Promise<void> {
     let position = await feed.position();
-    for (let failures = 0; position < stream.last; ) {
+    for (let failures = 0; position < stream.last;) {
       const error = await this.#feedFrom(feed, stream, position).then(() => null, messageOrRethrow);
       const reached = error === null ? stream.last : await feed.position();
       failures = reached > position ? 0 : failures + 1;

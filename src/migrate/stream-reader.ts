@@ -46,7 +46,7 @@ export async function* readMessages(
   const fitting = Math.ceil(
     (maxReadBytes * (stream.messages + 1)) / (stream.bytes + 1) / maxGetters,
   );
-  for (let getters = 4; next <= to; ) {
+  for (let getters = 4; next <= to;) {
     const span = Math.min(maxSequencesPerGetter, fitting, Math.ceil((to + 1 - next) / maxGetters));
     const starts = Array.from({ length: getters }, (_, at) => next + at * span).filter(
       (start) => start <= to,
@@ -117,7 +117,7 @@ async function getRange(
   to: number,
 ): Promise<{ found: Message[]; next: number }> {
   const found: Message[] = [];
-  for (let seq = from; seq <= to; ) {
+  for (let seq = from; seq <= to;) {
     const message = await side.nextMessage(stream, seq, ">");
     const sequence = message.number("seq", Number.POSITIVE_INFINITY);
     if (sequence < seq) {
@@ -158,7 +158,7 @@ async function* pulled(side: Side, stream: string, from: number, to: number): Me
     return;
   }
   try {
-    for (let delivered = 0, hasMore = true; hasMore; ) {
+    for (let delivered = 0, hasMore = true; hasMore;) {
       const page: Message[] = [];
       for (const { subject, reply, header: headers, payload } of await pull(side, consumer)) {
         const tokens = reply.split(".");

@@ -150,13 +150,7 @@ export interface GatewaysView {
 }
 
 export type TlsListener =
-  | "clients"
-  | "websockets"
-  | "routes"
-  | "gateways"
-  | "leafnodes"
-  | "mqtt"
-  | "httpGateway";
+  "clients" | "websockets" | "routes" | "gateways" | "leafnodes" | "mqtt" | "httpGateway";
 
 /** Why a member of a cluster has not created its definitions yet. */
 export interface DefinitionsDelay {

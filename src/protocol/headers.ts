@@ -163,7 +163,7 @@ function isLineEnd(block: Uint8Array, at: number): boolean {
 /** Returns every line after the version line. */
 function headerLinesOf(block: Uint8Array): Line[] {
   const lines: Line[] = [];
-  for (let start = lineEnd(block, 0) + 2; start < block.length; ) {
+  for (let start = lineEnd(block, 0) + 2; start < block.length;) {
     const end = lineEnd(block, start);
     const next = Math.min(end + 2, block.length);
     lines.push({ start, end, next });
@@ -183,7 +183,7 @@ function keyLengthOf(block: Uint8Array, { start, end }: Line): number {
 
 /** Where the next CRLF begins, or the end of the block. */
 function lineEnd(block: Uint8Array, start: number): number {
-  for (let at = block.indexOf(carriageReturn, start); at !== -1; ) {
+  for (let at = block.indexOf(carriageReturn, start); at !== -1;) {
     if (block[at + 1] === lineFeed) {
       return at;
     }

@@ -32,7 +32,7 @@ export function endOfSlice(
 ): number {
   const last = Math.min(end, start + maxEntries);
   let index = start;
-  for (let bytes = 0; index < last && bytes < maxBytes; ) {
+  for (let bytes = 0; index < last && bytes < maxBytes;) {
     const entry = log.at(++index)?.bytes ?? noBytes;
     bytes += Math.max(entry.length, (costs?.sliceShare?.(entry) ?? 0) * maxBytes);
   }

@@ -36,7 +36,7 @@ export class Rewriting {
   rewrite(path: string, from: number, to: number): void {
     const file = this.#files.file(path);
     const bytes = new Uint8Array(Math.min(stepBytes, Math.max(0, to - from)));
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const count = file.read(bytes, 0, Math.min(bytes.length, to - at), at);
       if (count === 0) {
         return;

@@ -437,7 +437,7 @@ function encoded(entries: readonly Entry[]): Uint8Array {
 
 function* decoded(bytes: Uint8Array): Iterable<Entry> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  for (let at = 0; at + headBytes <= bytes.length; ) {
+  for (let at = 0; at + headBytes <= bytes.length;) {
     const nameEnd = at + headBytes + view.getUint32(at, true);
     const length = view.getUint32(at + 4, true);
     const path = utf8Text(bytes.subarray(at + headBytes, nameEnd));

@@ -5,12 +5,7 @@ import { accepted, type Result, refused } from "../base/result.ts";
 import { trim } from "../base/trim.ts";
 
 export type CutName =
-  | "splitFromLeft"
-  | "splitFromRight"
-  | "sliceFromLeft"
-  | "sliceFromRight"
-  | "left"
-  | "right";
+  "splitFromLeft" | "splitFromRight" | "sliceFromLeft" | "sliceFromRight" | "left" | "right";
 
 /** `wildcard` is the 1-based index of a wildcard in the source subject. */
 export type MappingFunction =

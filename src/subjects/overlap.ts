@@ -39,7 +39,7 @@ export function collide(first: string, second: string): boolean {
   if (first === second) {
     return true;
   }
-  for (let left = 0, right = 0; ; ) {
+  for (let left = 0, right = 0; ;) {
     const leftEnd = tokenEnd(first, left);
     const rightEnd = tokenEnd(second, right);
     if (leftEnd === left || rightEnd === right) {

@@ -63,7 +63,7 @@ export class PatternSteps {
       const next = nodes[at] ?? 0;
       return (state & 1) === 1 && next !== 0 ? next * 2 : deadState;
     }
-    for (let child = nodes[at] ?? 0; child !== 0; ) {
+    for (let child = nodes[at] ?? 0; child !== 0;) {
       const offset = child * nodeWords;
       if (((nodes[offset + bitsWord] ?? 0) & byteMask) === byte) {
         return child * 2;

@@ -21,7 +21,7 @@ export function isValidSubject(subject: string): boolean {
  * protocol parser accepts.
  */
 export function isValidSubscription(subject: string): boolean {
-  for (let start = 0; ; ) {
+  for (let start = 0; ;) {
     const end = tokenEnd(subject, start);
     if (end === start) {
       return false;
@@ -43,7 +43,7 @@ export function isValidLiteral(subject: string): boolean {
 
 /** Whether some token is `*` or `>` alone. */
 export function hasWildcard(subject: string): boolean {
-  for (let start = 0; start <= subject.length; ) {
+  for (let start = 0; start <= subject.length;) {
     const end = tokenEnd(subject, start);
     if (end === start + 1 && isWildcardToken(subject[start])) {
       return true;

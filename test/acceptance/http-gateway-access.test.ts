@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { Kvm } from "@nats-io/kv";
 import { createAccount, createUser } from "@nats-io/nkeys";
 import type { NatsConnection } from "@nats-io/transport-node";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BunClock } from "../../src/host/bun-clock.ts";
 import { authority, stranger } from "../contract/host/certificates.ts";
 import { certificateFiles, serverFiles } from "../support/certificate-files.ts";
@@ -83,7 +83,7 @@ test("any permissions allow the same operations over HTTP as over NATS", async (
   );
   const seen = new Set<string>();
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.record({ publish: rule, subscribe: rule, confined: fc.boolean() }),
       async (permissions) => {
         gateway.reload(users(`permissions: ${JSON.stringify(permissions)}`));

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Objm } from "@nats-io/obj";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { basic, patterned, TestGateway } from "../support/http-gateway.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
@@ -108,7 +108,7 @@ test("a range is exact however the chunks are cut and interleaved, and fails if 
   const chunk = fc.record({ length: fc.integer({ min: 1, max: 8 }), foreign: fc.nat(3) });
   const layouts = fc.array(chunk, { minLength: 20, maxLength: 60 });
   await fc.assert(
-    fc.asyncProperty(layouts, fc.boolean(), fc.nat(), fc.nat(), async (chunks, isUniform, a, b) => {
+    fc.property(layouts, fc.boolean(), fc.nat(), fc.nat(), async (chunks, isUniform, a, b) => {
       await streams.purge("OBJ_o");
       const bytes = patterned(480);
       let size = 0;

@@ -9,7 +9,7 @@ import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { headers as natsHeaders } from "@nats-io/transport-node";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { protocolWord } from "../../src/client/client-connection.ts";
 import { parameters } from "../../src/http-gateway/parameters.ts";
 import { pathNamesOf, routes } from "../../src/http-gateway/router.ts";
@@ -345,10 +345,11 @@ test("bad input gets a 4xx status, and does not disturb the session", async () =
   const route = fc.constantFrom(
     ...routes.filter(({ returns, id }) => !returns.includes("events") && id !== "request"),
   );
+  const endless = fc.iterator(word, { minLength: Number.POSITIVE_INFINITY });
   await fc.assert(
-    fc.asyncProperty(route, fc.infiniteStream(word), fc.nat(5), async (chosen, words, at) => {
+    fc.property(route, endless, fc.nat(5), async (chosen, words, at) => {
       const path = pathNamesOf(chosen).reduce(
-        (text, name) => text.replace(`{${name}}`, words.next().value),
+        (text, name) => text.replace(`{${name}}`, `${words.next().value}`),
         chosen.path,
       );
       const query = chosen.query?.[at] ? `?${chosen.query[at]}=${words.next().value}` : "";
@@ -646,9 +647,9 @@ test.each(["münchen", "上张", "😀"])("%s works as a name, key and header va
   });
 });
 
-test("the described pattern of a subject accepts exactly the valid subjects", () => {
+test("the described pattern of a subject accepts exactly the valid subjects", async () => {
   const pattern = new RegExp(`${parameters.subject.schema["pattern"]}`, "u");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(..."aa上😀..>>* \x85") }), (text) => {
       expect(pattern.test(text)).toBe(protocolWord.test(text) && isValidSubject(text));
     }),

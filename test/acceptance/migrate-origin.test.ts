@@ -47,7 +47,7 @@ test(
       { description: `stream is moving to ${new URL(to.url).host}` },
     ]);
     // The mirror checks its origin once a second.
-    for (const end = Date.now() + 1500; Date.now() < end; ) {
+    for (const end = Date.now() + 1500; Date.now() < end;) {
       await expect(get()).rejects.toThrow("no responders");
     }
     using directory = temporaryDirectory();

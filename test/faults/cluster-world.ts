@@ -430,7 +430,7 @@ export class ClusterWorld implements AsyncDisposable {
   ): Promise<ReadonlyMap<string, ReadonlyMap<number, number>>> {
     const stored = new Map<string, Map<number, number>>();
     const reader = await again(() => jetstream(client).consumers.get(this.#stream));
-    for (let next = 1; next <= last; ) {
+    for (let next = 1; next <= last;) {
       const before = next;
       for await (const message of await reader.fetch({ max_messages: 1000, expires: 2000 })) {
         const [publisher = "", count = ""] = message.string().split("-");

@@ -100,7 +100,7 @@ function expectWholeBatches(stored: readonly Stored[], acknowledged: ReadonlyMap
   const bodies = stored.map(({ body }) => body);
   const expected: string[] = [];
   const seen = new Set<string>();
-  for (let at = 0; at < bodies.length; ) {
+  for (let at = 0; at < bodies.length;) {
     const [id = "", , size = "1"] = bodies[at]?.split(" ") ?? [];
     seen.add(id);
     for (let member = 1; member <= Number(size); member++) {

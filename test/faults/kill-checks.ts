@@ -12,7 +12,7 @@ const batchSize = 500;
 /** Reads all messages of a stream, in pages. */
 export async function contents(round: Round, stream: string): Promise<readonly FoundMessage[]> {
   const found: FoundMessage[] = [];
-  for (let seq = 1; ; ) {
+  for (let seq = 1; ;) {
     const former = found.length;
     try {
       const page = await round.manager.direct.getBatch(stream, { seq, batch: batchSize });

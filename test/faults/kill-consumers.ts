@@ -60,7 +60,7 @@ export async function fetchAndSettle(
     `consumer ${ledger.name}`,
     round.client.consumers.get(ledger.stream.name, ledger.name),
   );
-  for (let came = -1; consumer !== null && !isEnough(came); ) {
+  for (let came = -1; consumer !== null && !isEnough(came);) {
     came = 0;
     const settled: Promise<void>[] = [];
     try {

@@ -242,7 +242,7 @@ class Scenario implements AsyncDisposable {
   async #verify(connection: NatsConnection, count: number): Promise<void> {
     const manager = await jetstreamManager(connection, { checkAPI: false });
     const end = performance.now() + patienceMillis;
-    for (let next = 1; next <= count; ) {
+    for (let next = 1; next <= count;) {
       assert(performance.now() < end, `message ${next} does not arrive`);
       const first = next;
       const config = {

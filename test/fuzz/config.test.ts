@@ -2,7 +2,7 @@
 // ConfigError.
 
 import { describe, expect, spyOn, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ConfigError } from "../../src/config/config-error.ts";
 import { type ConfigPorts, loadOptionsFromText } from "../../src/config/load.ts";
 import { checkConfig } from "../../src/config/report/check.ts";
@@ -163,8 +163,8 @@ const { block }: { readonly block: fc.Arbitrary<string> } = fc.letrec<{
 }));
 
 describe("for any input text", () => {
-  test("random characters are accepted or rejected", () => {
-    fc.assert(
+  test("random characters are accepted or rejected", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
         outcome(text);
       }),
@@ -172,8 +172,8 @@ describe("for any input text", () => {
     );
   });
 
-  test("configuration fragments in any order are accepted or rejected", () => {
-    fc.assert(
+  test("configuration fragments in any order are accepted or rejected", async () => {
+    await fc.assert(
       fc.property(soup, (text) => {
         outcome(text);
       }),
@@ -181,8 +181,8 @@ describe("for any input text", () => {
     );
   });
 
-  test("well-formed blocks with any values are accepted or rejected", () => {
-    fc.assert(
+  test("well-formed blocks with any values are accepted or rejected", async () => {
+    await fc.assert(
       fc.property(block, (text) => {
         outcome(text);
       }),
@@ -190,8 +190,8 @@ describe("for any input text", () => {
     );
   });
 
-  test("config check finds errors in rejected input, and config show prints accepted input", () => {
-    fc.assert(
+  test("config check finds errors in rejected input, and config show prints accepted input", async () => {
+    await fc.assert(
       fc.property(fc.oneof(soup, block), (text) => {
         const isTaken = outcome(text) === null;
         const flags = { config: fileName };
@@ -203,8 +203,8 @@ describe("for any input text", () => {
     );
   });
 
-  test("the same text always has the same outcome", () => {
-    fc.assert(
+  test("the same text always has the same outcome", async () => {
+    await fc.assert(
       fc.property(block, (text) => {
         expect(outcome(text)).toBe(outcome(text));
       }),

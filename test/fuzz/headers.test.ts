@@ -1,7 +1,7 @@
 // Fuzzes header blocks: no bytes break reading or editing, and what was written is found again.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   headerBlock,
   headerEntries,
@@ -31,8 +31,8 @@ const key = fc.stringMatching(/^[A-Za-z][A-Za-z0-9-]{0,8}$/);
 const value = fc.stringMatching(/^[!-~]([ -~]{0,10}[!-~])?$/);
 const entries = fc.array(fc.tuple(key, value), { maxLength: 6 });
 
-test("no bytes break the reader or the editor", () => {
-  fc.assert(
+test("no bytes break the reader or the editor", async () => {
+  await fc.assert(
     fc.property(anyBytes, fc.oneof(key, fc.string({ maxLength: 4 })), (block, name) => {
       const before = block.slice();
       statusOf(block);
@@ -46,8 +46,8 @@ test("no bytes break the reader or the editor", () => {
   );
 });
 
-test("written headers are read back in order", () => {
-  fc.assert(
+test("written headers are read back in order", async () => {
+  await fc.assert(
     fc.property(entries, (given) => {
       expect(headerEntries(headerBlock(given))).toEqual(given);
     }),
@@ -55,8 +55,8 @@ test("written headers are read back in order", () => {
   );
 });
 
-test("a line appended to any block is found after the others with its key", () => {
-  fc.assert(
+test("a line appended to any block is found after the others with its key", async () => {
+  await fc.assert(
     fc.property(anyBytes, key, value, (block, name, given) => {
       const made = withHeader(block, name, given);
       expect(headerValues(made, name).at(-1)).toBe(given);
@@ -66,8 +66,8 @@ test("a line appended to any block is found after the others with its key", () =
   );
 });
 
-test("a removed key is gone and nothing else is", () => {
-  fc.assert(
+test("a removed key is gone and nothing else is", async () => {
+  await fc.assert(
     fc.property(entries, key, (given, name) => {
       const left = headerEntries(withoutHeader(headerBlock(given), name));
       expect(left).toEqual(given.filter(([other]) => other !== name));

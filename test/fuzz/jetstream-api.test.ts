@@ -2,7 +2,7 @@
 // throws.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { scaled, seedOr } from "../support/seeds.ts";
 import { Stage } from "../unit/jetstream/api/api-stage.ts";
 
@@ -102,11 +102,11 @@ const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 60 }),
 );
 
-test("every request is answered once, whatever its body", () => {
+test("every request is answered once, whatever its body", async () => {
   const stage = new Stage();
   stage.ask("$JS.API.STREAM.CREATE.S", '{"name":"S"}');
   stage.ask("$JS.API.CONSUMER.CREATE.S.c", '{"stream_name":"S"}');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...requests), bytes, fc.boolean(), (request, sent, isStrict) => {
       stage.settings.isStrict = isStrict;
       const answer = stage.ask(`$JS.API.${request}`, sent);
@@ -118,9 +118,9 @@ test("every request is answered once, whatever its body", () => {
   );
 });
 
-test("an unknown API subject gets no response, whatever the body", () => {
+test("an unknown API subject gets no response, whatever the body", async () => {
   const stage = new Stage();
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (sent) => {
       expect(stage.ask("$JS.API.STREAM.what.is.this", sent)).toBeNull();
       expect(stage.account.counts).toMatchObject({ total: 0, inflight: 0 });
@@ -129,9 +129,9 @@ test("an unknown API subject gets no response, whatever the body", () => {
   );
 });
 
-test("arbitrary header blocks cause no crash", () => {
+test("arbitrary header blocks cause no crash", async () => {
   const stage = new Stage();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ maxLength: 40 }), (line) => {
       const headers = `NATS/1.0\r\nNats-Required-Api-Level:${line}\r\n\r\n`;
       expect(stage.ask("$JS.API.STREAM.NAMES", "", headers)).not.toBeNull();

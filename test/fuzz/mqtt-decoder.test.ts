@@ -141,7 +141,7 @@ test("a stream of packets is read whole and in order from chunks of any size", (
     const input = Buffer.from(bodies.map((body) => packet(0x30, body)).join(""), "latin1");
     const reader = new PacketReader();
     const read: string[] = [];
-    for (let at = 0; at < input.length; ) {
+    for (let at = 0; at < input.length;) {
       const chunk = new Uint8Array(
         input.subarray(at, at + dice.between(1, dice.pick([3, 500, 70_000]))),
       );

@@ -43,7 +43,7 @@ function withChecksums(path: string, bytes: Buffer): Record<string, Buffer> {
   if (/index\.db$|\/snap\./.test(path) && bytes.length >= 8) {
     bytes.writeBigUInt64LE(natsHashOf(name).of(bytes.subarray(0, -8)), bytes.length - 8);
   }
-  for (let at = 0; block !== undefined && at + 30 <= bytes.length; ) {
+  for (let at = 0; block !== undefined && at + 30 <= bytes.length;) {
     const record = bytes.subarray(at, at + Math.max(bytes.readUInt32LE(at) % 2 ** 31, 30));
     const subjectEnd = 22 + record.readUInt16LE(20);
     const content = record.subarray(subjectEnd + (record.readInt32LE(0) < 0 ? 4 : 0), -8);

@@ -2,7 +2,7 @@
 // claims, and arbitrary responses of the provider.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isValidLiteral, isValidSubject } from "../../src/subjects/subject.ts";
 import { SigningKey } from "../support/oidc-issuer.ts";
 import { scaled, seeds } from "../support/seeds.ts";
@@ -26,7 +26,7 @@ test.each(seeds(2))("a damaged token is rejected with a one-line reason: seed %d
   const token = rig.issuer.token();
   // The last character of the signature has unused bits, so it is left alone.
   const edit = fc.tuple(fc.nat(token.length - 2), fc.nat(3), fc.string({ maxLength: 3 }));
-  const property = fc.asyncProperty(edit, async ([at, removed, inserted]) => {
+  const property = fc.property(edit, async ([at, removed, inserted]) => {
     const end = Math.min(at + removed, token.length - 1);
     const damaged = token.slice(0, at) + inserted + token.slice(end);
     const expected = damaged.trim() === token ? /^accepted$/ : /OIDC token rejected: \P{Cc}+$/u;
@@ -39,7 +39,7 @@ test.each(seeds(2))("arbitrary headers and claims cause no exception: seed %d", 
   using rig = await new OidcRig().load(rule);
   const claims = someOf("iss", "aud", "sub", "exp", "nbf", "x", "x.y", "__proto__");
   const header = someOf("alg", "kid", "crit", "b64", "jwk", "jku", "typ");
-  const property = fc.asyncProperty(claims, header, async (claimed, fields) => {
+  const property = fc.property(claims, header, async (claimed, fields) => {
     const result = await rig.logIn(rig.issuer.token({ x: { y: 1 }, ...claimed }, fields));
     if (typeof result === "string") {
       expect(result).toMatch(/^\P{Cc}{1,600}$/u);
@@ -55,7 +55,7 @@ test.each(seeds(2))(
   "a claim becomes one literal token that decodes to it: seed %d",
   async (seed) => {
     using rig = await new OidcRig().load(rule);
-    const property = fc.asyncProperty(hostileText, async (sub) => {
+    const property = fc.property(hostileText, async (sub) => {
       const result = await rig.logIn(rig.issuer.token({ sub, x: { y: 1 } }));
       if (typeof result === "string") {
         expect(sub === "" || !sub.isWellFormed()).toBe(true);
@@ -76,7 +76,7 @@ test.each(seeds(2))("arbitrary key sets accept no foreign signature: seed %d", a
     (fields) => ({ ...rig.issuer.keys[0]?.jwk, ...fields }),
   );
   const keys = fc.oneof(fc.array(fc.oneof(key, anyValue), { maxLength: 3 }), anyValue);
-  const property = fc.asyncProperty(keys, async (members) => {
+  const property = fc.property(keys, async (members) => {
     rig.intercept = () => ({ status: 200, body: JSON.stringify({ keys: members }) });
     await rig.load("{}", 'jwks_url: "https://cdn.example.com/keys"');
     expect(await rig.outcome(foreign)).toMatch(/OIDC token (?:rejected|cannot be checked yet)/);

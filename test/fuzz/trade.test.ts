@@ -4,7 +4,7 @@
 
 import { expect, test } from "bun:test";
 import { fromSeed, type KeyPair } from "@nats-io/nkeys";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Authenticator } from "../../src/auth/authenticator.ts";
 import { readAccountClaims } from "../../src/auth/jwt/account-claims.ts";
 import { definitionAt } from "../../src/auth/jwt/account-definition.ts";
@@ -179,7 +179,7 @@ function* exchange(rig: Rig, clients: readonly FakeClient[]): Generator<Heard> {
 
 test.each(fabrics)(
   "random imports and exports never leak messages to other accounts: %s",
-  (_, makeFabric) => {
+  async (_, makeFabric) => {
     let crossed = 0;
     const isSound = (given: World): boolean => {
       const rig = openRig(makeFabric);
@@ -195,7 +195,7 @@ test.each(fabrics)(
       expect(leaks).toEqual([]);
       return true;
     };
-    fc.assert(fc.property(world, isSound), { seed: seedOr(18), numRuns: scaled(20, 20) });
+    await fc.assert(fc.property(world, isSound), { seed: seedOr(18), numRuns: scaled(20, 20) });
     expect(crossed).toBeGreaterThan(50);
   },
   60_000,

@@ -11,9 +11,7 @@ const verbsWithText = ["CONNECT", "INFO"] as const;
 const verbsAlone = ["PING", "PONG", "+OK"] as const;
 
 export type Verb =
-  | (typeof verbsWithSpace)[number]
-  | (typeof verbsWithText)[number]
-  | (typeof verbsAlone)[number];
+  (typeof verbsWithSpace)[number] | (typeof verbsWithText)[number] | (typeof verbsAlone)[number];
 
 const verbs: readonly Verb[] = [...verbsWithSpace, ...verbsWithText, ...verbsAlone];
 

@@ -1,7 +1,7 @@
 // Generates text for the properties of codecs. Each script also occurs alone, because a conversion
 // may treat Latin-1 differently when other characters are beside it.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { textOfBytes, utf8Bytes } from "../../src/base/text.ts";
 
 const validScripts: readonly (readonly string[])[] = [

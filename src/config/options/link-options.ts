@@ -33,13 +33,7 @@ export interface DialTlsOptions extends TlsOptions {
 
 /** The compression mode of a link, as exchanged between the peers. */
 export type CompressionMode =
-  | "off"
-  | "accept"
-  | "s2_auto"
-  | "s2_uncompressed"
-  | "s2_fast"
-  | "s2_better"
-  | "s2_best";
+  "off" | "accept" | "s2_auto" | "s2_uncompressed" | "s2_fast" | "s2_better" | "s2_best";
 
 export interface CompressionOptions {
   readonly mode: CompressionMode;

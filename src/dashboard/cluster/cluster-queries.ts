@@ -50,13 +50,7 @@ export interface ClusterQueriesDeps {
 }
 
 export type QueryKind =
-  | "report"
-  | "index"
-  | "rows"
-  | "stream"
-  | "connections"
-  | "connection-rows"
-  | "load";
+  "report" | "index" | "rows" | "stream" | "connections" | "connection-rows" | "load";
 export type Reply = Result<JsonObject, string>;
 
 /** Returns the server's report with the findings of one account, or with all findings for "". */

@@ -10,7 +10,7 @@ export async function prefetch(path: string, position: number, length: number): 
   discard ??= new Uint8Array(discardBytes);
   const descriptor = await fileCall("open", path, "r");
   try {
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const wanted = Math.min(discardBytes, length - done);
       const count = await fileCall("read", descriptor, discard, 0, wanted, position + done);
       done = count < wanted ? length : done + count;

@@ -208,11 +208,11 @@ export class QueuedFile implements DiskFile {
   #writeCopies(parts: readonly Uint8Array[], position: number, length: number): void {
     let index = 0;
     let taken = 0;
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const count = Math.min(pieceBytes - ((position + done) % pageBytes), length - done);
       const own = this.#queue.isStalled ? null : (staging ?? new Uint8Array(pieceBytes));
       const bytes = own?.subarray(0, count) ?? new Uint8Array(new ArrayBuffer(count));
-      for (let at = 0; at < count; ) {
+      for (let at = 0; at < count;) {
         const part = required(parts[index], "the parts are shorter than their length");
         const used = Math.min(part.length - taken, count - at);
         bytes.set(used === part.length ? part : part.subarray(taken, taken + used), at);
@@ -243,7 +243,7 @@ export class QueuedFile implements DiskFile {
         return;
       }
       this.#file.unsyncedBytes += bytes.length;
-      for (let done = 0; done < bytes.length; ) {
+      for (let done = 0; done < bytes.length;) {
         const rest = bytes.subarray(done);
         const count = yield ["pwrite64", descriptor, rest, rest.length, position + done];
         if (count === 0) {

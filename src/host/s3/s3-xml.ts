@@ -18,7 +18,7 @@ export function xmlChildren(parent: XmlElement, name: string): readonly XmlEleme
 
 /** Returns the text of the outermost element with this name, or "" if there is none. */
 export function xmlText(within: XmlElement, name: string): string {
-  for (let level = [within]; level.length > 0; ) {
+  for (let level = [within]; level.length > 0;) {
     const [found] = level.flatMap((parent) => xmlChildren(parent, name));
     if (found !== undefined) {
       return typeof found === "string" ? found : xmlChildren(found, "#text").join("");

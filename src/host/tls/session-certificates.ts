@@ -22,7 +22,7 @@ export function certificatesInSession(session: Uint8Array): readonly Uint8Array[
 /** Consecutive DER elements with tags below 31, up to the first incomplete one. */
 function elementsIn(bytes: Uint8Array): readonly Element[] {
   const found: Element[] = [];
-  for (let at = 0; at + 2 <= bytes.length; ) {
+  for (let at = 0; at + 2 <= bytes.length;) {
     const [tag = 0, first = 0] = bytes.subarray(at, at + 2);
     const start = at + 2 + (first < longForm ? 0 : first - longForm);
     const length =

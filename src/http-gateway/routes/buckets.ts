@@ -111,7 +111,7 @@ export function bucketRoutes(kind: BucketKind): readonly Route[] {
 
 async function listBuckets({ streamPrefix }: BucketKind, call: Call): Promise<Reply> {
   const streams: string[] = [];
-  for (let isComplete = false; !isComplete; ) {
+  for (let isComplete = false; !isComplete;) {
     const page = await callApi(call, "STREAM.NAMES", { offset: streams.length });
     const names = page.strings("streams");
     call.reserve(names.join().length);

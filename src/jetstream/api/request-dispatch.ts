@@ -90,8 +90,7 @@ export interface Reply {
 
 /** "none": executed, and there is no reply. "retry": not executed, or only up to its remainder. */
 export type ExecutionResult =
-  | Reply
-  | { readonly kind: "none" | "retry"; readonly remainder?: Remainder };
+  Reply | { readonly kind: "none" | "retry"; readonly remainder?: Remainder };
 
 /**
  * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of

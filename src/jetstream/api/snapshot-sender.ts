@@ -114,7 +114,7 @@ export class SnapshotSender {
       return;
     }
     const { timers, accountClient, chunkBytes } = this.#deps;
-    for (let bytes = 0; bytes < turnBytes.max && this.#inFlight < this.#maxInFlight; ) {
+    for (let bytes = 0; bytes < turnBytes.max && this.#inFlight < this.#maxInFlight;) {
       bytes += chunkBytes;
       if (!this.#sendChunk()) {
         return;

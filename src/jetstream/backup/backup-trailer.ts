@@ -101,7 +101,7 @@ export class BackupTrailer {
     const wasPaused = this.#request.resumeRetention();
     const gaps = this.#gaps;
     const last = this.#lastSequence;
-    for (let first = gaps.nextAbsent(this.#firstSequence); first <= last; ) {
+    for (let first = gaps.nextAbsent(this.#firstSequence); first <= last;) {
       const runs = new RunWriter();
       for (let left = maxRunsPerEntry; left > 0 && first <= last; left--) {
         const gap = gaps.nextPresent(first);

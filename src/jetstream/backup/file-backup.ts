@@ -206,7 +206,7 @@ function* removedRanges(index: NatsIndex): Generator<readonly [first: number, la
     yield [next, block.firstSequence - 1];
     const deleted = block.deleted();
     // After 2.10 has encrypted a store, a block's set may include the messages of earlier blocks.
-    for (let first = deleted.nextPresent(block.firstSequence); first >= 0; ) {
+    for (let first = deleted.nextPresent(block.firstSequence); first >= 0;) {
       const end = deleted.nextAbsent(first);
       yield [first, Math.min(end - 1, block.lastSequence)];
       first = deleted.nextPresent(end);

@@ -450,7 +450,7 @@ export class OwnedCore implements RemovalObserver {
   /** Treats every pending message as if its ack wait had expired. */
   redeliverAll(): void {
     const { pending } = this.ledger;
-    for (let index = pending.first(); index !== -1; ) {
+    for (let index = pending.first(); index !== -1;) {
       const sequence = pending.sequence(index);
       this.redeliver(index);
       index = pending.firstFrom(sequence + 1);
@@ -460,7 +460,7 @@ export class OwnedCore implements RemovalObserver {
   /** Gives up on the messages that are queued for a redelivery which `max_deliver` now forbids. */
   applyLowerMaxDeliver(): void {
     const { pending, redelivery } = this.ledger;
-    for (let index = pending.first(); index !== -1 && redelivery.queued > 0; ) {
+    for (let index = pending.first(); index !== -1 && redelivery.queued > 0;) {
       const sequence = pending.sequence(index);
       if (pending.turn(index) !== 0 && this.#isExhausted(index)) {
         this.redeliver(index);

@@ -541,7 +541,7 @@ export class Cursor implements Backlog {
 /** Returns the first sequences, whose downloads can run together. */
 function firstOf(sequences: SequenceSet): number[] {
   const first: number[] = [];
-  for (let at = sequences.nextPresent(0); at >= 0 && first.length < listedAtOnce; ) {
+  for (let at = sequences.nextPresent(0); at >= 0 && first.length < listedAtOnce;) {
     first.push(at);
     at = sequences.nextPresent(at + 1);
   }

@@ -197,7 +197,7 @@ export class DeferredDeliveries {
     const { messages, requests, sizes } = group;
     const { bytes } = messages;
     const reader = new VarintReader(bytes);
-    for (let at = 0; !reader.isAtEnd; ) {
+    for (let at = 0; !reader.isAtEnd;) {
       readOutgoing(reader, bytes);
       // The statuses of a pull consumer have no reply subject.
       const request = outgoing.replyLength > 0 ? requests[at] : undefined;

@@ -221,7 +221,7 @@ export class Delivery {
     const { cursor, deps } = core;
     let bytes = 0;
     let passed = 0;
-    for (let messages = 0; messages < maxMessagesPerTurn && bytes < maxBytesPerTurn; ) {
+    for (let messages = 0; messages < maxMessagesPerTurn && bytes < maxBytesPerTurn;) {
       this.#failover.lostDeliveries?.restore();
       if (!receiver.isReady) {
         return outcome.noReceiver;

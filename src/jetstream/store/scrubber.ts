@@ -210,7 +210,7 @@ export class Scrubber {
       return;
     }
     const end = log.isUnfinished(segment) ? segment.end : Number.POSITIVE_INFINITY;
-    for (let [offset, prefetchedEnd] = [0, 0]; offset < end; ) {
+    for (let [offset, prefetchedEnd] = [0, 0]; offset < end;) {
       if (offset + stepBytes > prefetchedEnd) {
         const from = Math.max(prefetchedEnd, offset);
         yield { path: segment.path, offset: from };

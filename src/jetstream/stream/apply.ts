@@ -146,7 +146,7 @@ export class Apply {
     if (draft.replaces) {
       store.beginRemovals?.();
     }
-    for (const group = draft.groups(); group.next(firstNew); ) {
+    for (const group = draft.groups(); group.next(firstNew);) {
       const { subject, lastSequence, count } = group;
       const isNew = group.first >= firstNew;
       if (isNew) {

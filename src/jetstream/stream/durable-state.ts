@@ -13,7 +13,7 @@ export function stateUpTo(store: MessageStore, storage: Storage, lastSequence: n
   const { state } = store;
   const view = new MessageView();
   let { messages, bytes } = state;
-  for (let at = store.nextPresent(lastSequence + 1); at <= state.lastSequence; ) {
+  for (let at = store.nextPresent(lastSequence + 1); at <= state.lastSequence;) {
     messages--;
     if (describeMessage(store, at, view) === "found") {
       bytes -= messageCost(storage, view.subjectLength, view.headerLength, view.bodyLength);

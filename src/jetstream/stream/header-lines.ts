@@ -18,7 +18,7 @@ export function copyLinesBut(
   at: number,
 ): number {
   let written = at;
-  for (let line = start; line < end; ) {
+  for (let line = start; line < end;) {
     const next = Math.min(end, lineStop(bytes, line, end) + lineEndLength);
     if (!startsWithAny(omitted, bytes, line, next)) {
       for (let from = line; from < next; from++) {

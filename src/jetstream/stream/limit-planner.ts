@@ -286,7 +286,7 @@ export class LimitPlanner {
     if (this.#config.maxMessagesPerSubject <= 0) {
       return;
     }
-    for (const group = draft.groups(); group.next(); ) {
+    for (const group = draft.groups(); group.next();) {
       const { subject, count } = group;
       this.#evictOldest(subject, count + extra);
       if (this.#isUnreadable && this.#subjectsOver.at(-1) !== subject.text) {

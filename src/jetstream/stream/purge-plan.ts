@@ -85,7 +85,7 @@ export function* cutBehind(
   const view = store.search.stepView;
   let below = from;
   let messages = 0;
-  for (let next = from; messages < max; ) {
+  for (let next = from; messages < max;) {
     try {
       if (!store.describeNext(wanted, next, view, limit - 1)) {
         break;
@@ -120,7 +120,7 @@ export function* loadRange(store: MessageStore, from: number, below: number): Gr
   }
   const { bytes, messages } = store.state;
   const view = store.search.stepView;
-  for (let next = from; next < below; ) {
+  for (let next = from; next < below;) {
     try {
       if (!store.describeNext(SubjectFilter.all, next, view, below - 1)) {
         return;

@@ -311,7 +311,7 @@ class WidePurge {
     let removalsLeft = maxRemovalsPerStep;
     let costBefore = store.search.cost;
     let followerCost = 0;
-    for (let next = 1; next < limit; ) {
+    for (let next = 1; next < limit;) {
       if (shouldYield?.() === true) {
         this.restBelow = limit;
         return;

@@ -196,7 +196,7 @@ export class RetentionPauses {
 function countsBySubject(drafts: readonly MessageDraft[]): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const draft of drafts) {
-    for (const group = draft.groups(); group.next(); ) {
+    for (const group = draft.groups(); group.next();) {
       const { text } = group.subject;
       counts.set(text, (counts.get(text) ?? 0) + group.count);
     }

@@ -734,7 +734,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 export function withAccountOfLink(block: Uint8Array, account: string): Uint8Array {
   const kept: Uint8Array[] = [];
   let from = 0;
-  for (let start = block.indexOf(lineFeed) + 1; start > 0; ) {
+  for (let start = block.indexOf(lineFeed) + 1; start > 0;) {
     const next = block.indexOf(lineFeed, start) + 1;
     if (key.every((byte, offset) => block[start + offset] === byte)) {
       const end = next === 0 ? block.length : next;

@@ -341,7 +341,7 @@ function slicesOf(parts: readonly Uint8Array[], bytes: number): Uint8Array[][] {
   const slices = [slice];
   let left = sliceBytes;
   for (const part of parts) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       if (left === 0) {
         slice = [];
         slices.push(slice);

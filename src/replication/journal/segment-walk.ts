@@ -49,7 +49,7 @@ export class SegmentWalk {
 
   run(start: number): void {
     const { length } = this.#bytes;
-    for (let at = start; at < length; ) {
+    for (let at = start; at < length;) {
       const good = this.#checksum.check(
         this.#bytes,
         this.#view,

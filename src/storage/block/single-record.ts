@@ -46,7 +46,7 @@ export class SingleRecord implements Records {
   /** Returns false if the bytes do not contain the message with a valid checksum. */
   select(sequence: number, checksum: RecordChecksum, salt: bigint): boolean {
     const { bytes, view } = this;
-    for (let at = 0; at + recordOverhead <= this.#length; ) {
+    for (let at = 0; at + recordOverhead <= this.#length;) {
       const end = at + view.getUint32(at, true);
       if (end < at + recordOverhead || end > this.#length) {
         return false;

@@ -70,7 +70,7 @@ export class ChangedFile {
 
   read(into: Uint8Array, start: number, length: number, position: number): number {
     const end = Math.min(position + length, this.#length);
-    for (let at = position; at < end; ) {
+    for (let at = position; at < end;) {
       const page = Math.floor(at / pageBytes);
       const count = Math.min(end, (page + 1) * pageBytes) - at;
       const changed = this.#pages.get(page);
@@ -97,7 +97,7 @@ export class ChangedFile {
   }
 
   write(bytes: Uint8Array, start: number, length: number, position: number): void {
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const at = position + done;
       const page = Math.floor(at / pageBytes);
       const from = at - page * pageBytes;

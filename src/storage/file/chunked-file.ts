@@ -45,7 +45,7 @@ export class ChunkedWriter {
 
   write(bytes: Uint8Array): void {
     const capacity = this.#chunk.length - checksumBytes;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const count = Math.min(bytes.length - at, capacity - this.#used);
       this.#chunk.set(bytes.subarray(at, at + count), this.#used);
       this.#used += count;
@@ -138,7 +138,7 @@ export class ChunkedReader implements ByteSource {
   }
 
   takeInto(into: Uint8Array): boolean {
-    for (let filled = 0; filled < into.length; ) {
+    for (let filled = 0; filled < into.length;) {
       if (!this.hasMore()) {
         return false;
       }

@@ -21,7 +21,7 @@ export class Directories {
    */
   make(path: string): readonly string[] {
     let isMissing = false;
-    for (let directory = path; !this.#disk.isDirectory(directory); ) {
+    for (let directory = path; !this.#disk.isDirectory(directory);) {
       const end = directory.lastIndexOf("/");
       if (end < 0) {
         break;

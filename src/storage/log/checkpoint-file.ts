@@ -138,7 +138,7 @@ export class CheckpointWriter {
   }
 
   #writeSome(maxBytes: number): void {
-    for (let left = maxBytes; left > 0 && !this.isWritten; ) {
+    for (let left = maxBytes; left > 0 && !this.isWritten;) {
       if (this.#part.length === 0 && !this.#nextPart()) {
         return;
       }

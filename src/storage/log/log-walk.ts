@@ -227,7 +227,7 @@ export class LogWalk implements RecordVisitor {
     const first = isTrusted ? sequence : this.#next;
     const from = Math.max(this.#next, this.#rules.removedBelow, first);
     let isMissed = last < this.#next;
-    for (let at = this.#rules.removed.nextAbsent(from); at <= last; ) {
+    for (let at = this.#rules.removed.nextAbsent(from); at <= last;) {
       const removed = this.#rules.removed.nextPresent(at);
       const end = removed < 0 ? last : Math.min(last, removed - 1);
       this.#visitor.lost(at, end);

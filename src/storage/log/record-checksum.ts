@@ -46,7 +46,7 @@ export class RecordChecksum {
   /** Writes the checksums of the records that fill bytes[start, end). */
   seal(bytes: Uint8Array, view: DataView, start: number, end: number, salt: bigint): void {
     const reach = this.#checksum.reachIn(bytes);
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const stop = pieceEnd(view, at, end, reach);
       if (stop === at) {
         const length = view.getUint32(at, true);
@@ -72,7 +72,7 @@ export class RecordChecksum {
     min: number = recordOverhead,
   ): number {
     const reach = this.#checksum.reachIn(bytes);
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const stop = Math.min(end, at + reach);
       const good = at + this.#checksum.checkRecords(bytes, at, stop, salt);
       if (good === at && !this.isSound(bytes, view, at, end, salt, min)) {

@@ -34,7 +34,7 @@ export function isTorn(
 }
 
 function isMissing(bytes: Uint8Array, origin: number, from: number, end: number): boolean {
-  for (let start = from; start < end; ) {
+  for (let start = from; start < end;) {
     const sectorEnd = (Math.floor((origin + start) / sectorBytes) + 1) * sectorBytes - origin;
     const stop = Math.min(sectorEnd, end);
     if (areZeros(bytes, start, stop)) {

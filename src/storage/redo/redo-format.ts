@@ -114,7 +114,7 @@ function findRecords(
   const records: RedoRecord[] = [];
   let firstGap = Number.POSITIVE_INFINITY;
   let durableEnd = 0;
-  for (let start = from; start + minRecordBytes <= bytes.length; ) {
+  for (let start = from; start + minRecordBytes <= bytes.length;) {
     const batchStart = view.getUint32(start + at.batchStart, true);
     const isValid =
       batchStart <= start &&

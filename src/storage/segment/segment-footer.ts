@@ -62,7 +62,7 @@ export function* encodeFooter(
   }
   const runsAt = at + 4;
   at = runsAt;
-  for (let from = 0, stepEnd = at; at === stepEnd; ) {
+  for (let from = 0, stepEnd = at; at === stepEnd;) {
     stepEnd += runsPerStep * pairBytes;
     removed.eachRun((first, last) => {
       writeUint64(view, at, first);

@@ -1,7 +1,7 @@
 // Tests deferred replies that wait for a ticket: their receivers, timing and order.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type AnswerFate, type Answers, answerFate } from "../../../src/base/answers.ts";
 import { WasmFabric } from "../../../src/wasm/wasm-fabric.ts";
 import {
@@ -180,7 +180,7 @@ describeFabrics("deferred replies", (implementation) => {
     expect(inUse()).toBeLessThanOrEqual(before);
   });
 
-  test("match the twin for any order of operations", () => {
+  test("match the twin for any order of operations", async () => {
     const step = fc.oneof(
       { weight: 6, arbitrary: fc.record({ number: fc.nat(), length: fc.nat(40) }) },
       {
@@ -194,7 +194,7 @@ describeFabrics("deferred replies", (implementation) => {
       { weight: 2, arbitrary: fc.record({ upTo: fc.nat(12) }) },
       { weight: 1, arbitrary: fc.record({ failure: fc.nat(30) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const [mine, twin] = [implementation, plainImplementation].map((each) => {
           const { answers, client, number } = scene(each);

@@ -2,7 +2,7 @@
 // simple model store, and individual tests for durability tickets and expiry.
 
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Bytes, utf8Length } from "../../../src/base/text.ts";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { messageCost } from "../../../src/jetstream/store/message-cost.ts";
@@ -361,7 +361,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
 
     test("keeps any text in subjects and headers, and finds it after a restart", async () => {
       const opened = await open(1);
-      const texts = [...new Set(fc.sample(anyText, 100))];
+      const texts = [...new Set(await fc.sample(anyText, { numRuns: 100 }))];
       for (const [at, subject] of texts.entries()) {
         const headers = { headerBytes: utf8Bytes(subject), headerLength: utf8Length(subject) };
         opened.store.append(runOfOne(newMessage({ sequence: at + 1, subject, ...headers })));

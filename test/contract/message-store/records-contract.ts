@@ -61,7 +61,7 @@ function framesOfBatches(store: MessageStore, here: Stage, dice: Dice): [string,
   batch.targets[batch.targetCount++] = bytes("to");
   batch.allowances[0] = maxAllowanceBytes;
   let largest = 0;
-  for (let from = 0; store.next(SubjectFilter.all, from, view); ) {
+  for (let from = 0; store.next(SubjectFilter.all, from, view);) {
     batch.firstSequence = view.sequence;
     batch.sequenceCount = store.index.nextAbsent(view.sequence) - view.sequence;
     store.readRecords(view, view.bodyLength + dice.pick([200, 9000, 60_000, 300_000]), batch);

@@ -81,7 +81,7 @@ export class SimulatedTime implements Clock, Timers {
     // Most timers are due soon, so their position is near the end.
     const all = this.#armed;
     let at = all.length;
-    for (let other = all[at - 1]; other !== undefined && other.due <= armed.due; ) {
+    for (let other = all[at - 1]; other !== undefined && other.due <= armed.due;) {
       all[at] = other;
       at--;
       other = at > 0 ? all[at - 1] : undefined;

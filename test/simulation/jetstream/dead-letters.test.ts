@@ -110,7 +110,7 @@ class LetterRun {
       await this.#insist("orders.new", order, `Nats-Msg-Id: ${order}\r\n`);
     }
     const asked = JSON.stringify({ batch: 3, expires: 300_000_000 });
-    for (let idle = 0; idle < 5; ) {
+    for (let idle = 0; idle < 5;) {
       let given = 0;
       await this.#client.pull("$JS.API.CONSUMER.MSG.NEXT.ORDERS.W", asked, (message) => {
         given += message.reply === "" ? 0 : 1;

@@ -80,7 +80,7 @@ export class StreamConsumer {
       return listener;
     });
     const asking = this.#play.connect(`${name}-info`);
-    for (let idle = 0; idle < 3; ) {
+    for (let idle = 0; idle < 3;) {
       await this.#play.sleep(heartbeatMillis);
       for (const { client } of listeners) {
         client.ping();

@@ -65,7 +65,7 @@ test.each([
       await pair.copy(name);
     }
     const request = async (millis: number): Promise<void> => {
-      for (const end = now() + millis; now() < end; ) {
+      for (const end = now() + millis; now() < end;) {
         expect(await servers.finish(atEdge.request("echo", "", "", 1300))).not.toBeNull();
       }
     };
@@ -121,7 +121,7 @@ test.each([
     }
     const delays: number[] = [];
     const copiedAfter = async (millis: number): Promise<number> => {
-      for (const end = now() + millis; now() < end; ) {
+      for (const end = now() + millis; now() < end;) {
         const sent = now();
         await servers.finish(requester.request("echo", "", "", 10_000));
         delays.push(now() - sent - thin.roundTripMillis);

@@ -345,7 +345,7 @@ export class TierStage {
     for (let at = 0; this.oracle.next(SubjectFilter.all, at, view); at = view.sequence + 1) {
       expected.push(`${metadataOf(view)} ${view.headers.join()} ${view.body.join()}`);
     }
-    for (let at = 0, waits = 0; waits < 5000; ) {
+    for (let at = 0, waits = 0; waits < 5000;) {
       const result = attemptRead(() => this.store.next(SubjectFilter.all, at, view));
       if (result === false) {
         break;

@@ -25,7 +25,7 @@ async function search({ cluster }: TierWorld, filter: Partial<MessagesQuery>, at
     return login.client.request(wanted);
   };
   let query = { ...defaultQuery, stream: "S", count: 5, ...filter };
-  for (let hasMore = true; hasMore; ) {
+  for (let hasMore = true; hasMore;) {
     const listing = new StoredMessages({ request }, host.clock, query);
     const page = await listing.read();
     if (!page.ok) {

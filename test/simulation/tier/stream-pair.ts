@@ -256,7 +256,7 @@ export class StreamPair {
       }
     });
     client.publish(`$JS.API.CONSUMER.MSG.NEXT.S.${name}`, `${count + 1}`, `read.${name}`);
-    for (let before = -1; deliveries.size > before && deliveries.size < count; ) {
+    for (let before = -1; deliveries.size > before && deliveries.size < count;) {
       before = deliveries.size;
       await Promise.race([complete.promise, this.#cluster.pause(consumerStallMillis)]);
     }

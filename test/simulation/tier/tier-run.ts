@@ -197,7 +197,7 @@ export class TierRun {
     // No server can notice an object that vanishes between its lookup and the deletion that the
     // lookup has allowed.
     const { requests } = this.#world.bucket;
-    for (let isLookedUp = true; isLookedUp; ) {
+    for (let isLookedUp = true; isLookedUp;) {
       const known = requests.length;
       await this.#cluster.pause(500);
       isLookedUp = requests

@@ -193,7 +193,7 @@ class UpdateRun {
   /** Returns the subject and payload of each message. */
   async #storedIn(stream: string): Promise<string[]> {
     const messages: string[] = [];
-    for (let seq = 1; ; ) {
+    for (let seq = 1; ;) {
       const request = { seq, next_by_subj: ">" };
       const { message } = await this.#session.api(`STREAM.MSG.GET.${stream}`, request);
       if (message === undefined) {

@@ -76,7 +76,7 @@ class Applications {
 
   /** Abandons some jobs once, so that there are unfinished jobs among the finished ones. */
   async work(stream: string): Promise<void> {
-    for (let turn = 0, received = 0; this.isWorking; ) {
+    for (let turn = 0, received = 0; this.isWorking;) {
       const job = await this.#request(
         turn,
         `$JS.API.CONSUMER.MSG.NEXT.${stream}.worker`,

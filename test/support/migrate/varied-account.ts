@@ -71,7 +71,7 @@ export async function contentsOf(session: ApiSession): Promise<Json> {
   for (const name of (await session.require("STREAM.NAMES")).streams ?? []) {
     const { config, state } = await session.require(`STREAM.INFO.${name}`);
     const messages: Json[] = [];
-    for (let seq = 1; messages.length < state.messages; ) {
+    for (let seq = 1; messages.length < state.messages;) {
       // The header also reads a stream that has moved.
       const { message } = await session.publish(
         `$JS.API.STREAM.MSG.GET.${name}`,

@@ -267,7 +267,7 @@ export class ConsumerSteps {
       const subject = `push.${this.#stream}.${name}`;
       using _subscription = this.#connection.client.subscribe(subject, (one) => messages.push(one));
       await this.info(name, (info) => info.push_bound === true);
-      for (let count = -1; count < messages.length; ) {
+      for (let count = -1; count < messages.length;) {
         count = messages.length;
         await this.#connection.pause(300);
         await this.info(name);

@@ -135,11 +135,7 @@ export interface CopyControl {
 }
 
 export type Step =
-  | StreamStep
-  | ConsumerStep
-  | CopyStep
-  | CopyControl
-  | { readonly kind: "break" | "drain" };
+  StreamStep | ConsumerStep | CopyStep | CopyControl | { readonly kind: "break" | "drain" };
 export type Script = readonly Step[];
 
 /** Alternative settings, and the feature that they need. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DeadlineQueue } from "../../../src/base/deadline-queue.ts";
 import { atOnce } from "../../../src/base/gradual.ts";
 import { BytesSource, bytesOf } from "../../support/byte-snapshots.ts";
@@ -37,9 +37,9 @@ describe("a queue of deadlines", () => {
     expect(queue.due(100, 10)).toEqual([]);
   });
 
-  test("agrees with sorting, whatever is added and dropped", () => {
+  test("agrees with sorting, whatever is added and dropped", async () => {
     const entry = fc.record({ deadline: fc.integer({ min: 1, max: 50 }), dies: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(entry, { maxLength: 200 }),
         fc.integer({ min: 0, max: 60 }),
@@ -89,17 +89,18 @@ describe("a queue of deadlines", () => {
     expect(queue.size).toBe(1);
   });
 
-  test("keeps its order through sweeps, and checks few entries for each death", () => {
-    fc.assert(
-      fc.property(fc.infiniteStream(fc.noBias(fc.integer({ min: 1, max: 3000 }))), (numbers) => {
+  test("keeps its order through sweeps, and checks few entries for each death", async () => {
+    const number = fc.noBias(fc.integer({ min: 1, max: 3000 }));
+    await fc.assert(
+      fc.property(fc.iterator(number, { minLength: Number.POSITIVE_INFINITY }), (numbers) => {
         const alive = new Map<number, number>();
         let [checks, maxChecks] = [0, 0];
         const queue = new DeadlineQueue((id) => ++checks > 0 && alive.has(id));
         for (let id = 0; id < 20_000; id++) {
-          const deadline = numbers.next().value;
+          const deadline = Number(numbers.next().value);
           alive.set(id, deadline);
           queue.add(id, deadline);
-          for (const dying of [id - numbers.next().value, id - 3000]) {
+          for (const dying of [id - Number(numbers.next().value), id - 3000]) {
             checks = 0;
             if (alive.delete(dying)) {
               queue.noteDead();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SequenceSet } from "../../../src/base/sequence-set.ts";
 import { scaled } from "../../support/seeds.ts";
 
@@ -95,8 +95,8 @@ function absentFrom(plain: ReadonlySet<number>, from: number, direction: 1 | -1)
 }
 
 describe("a set of sequences", () => {
-  test("agrees with a plain set after any steps", () => {
-    fc.assert(
+  test("agrees with a plain set after any steps", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), sequence, (steps, probe) => {
         const set = new SequenceSet();
         const plain = new Set<number>();

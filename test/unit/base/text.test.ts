@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { isUtf8 } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { concatBytes } from "../../../src/base/bytes.ts";
 import {
   bytesAsLatin1,
@@ -43,7 +43,7 @@ const anyBytes: fc.Arbitrary<Uint8Array> = fc
   )
   .map(concatBytes);
 
-test("any bytes survive as text, and valid UTF-8 becomes the ordinary string", () => {
+test("any bytes survive as text, and valid UTF-8 becomes the ordinary string", async () => {
   const property = fc.property(anyBytes, (bytes) => {
     const padded = concatBytes([Uint8Array.of(0xc3), bytes, Uint8Array.of(0x80)]);
     const text = textAt(padded, 1, bytes.length);
@@ -54,17 +54,17 @@ test("any bytes survive as text, and valid UTF-8 becomes the ordinary string", (
     expect(bytesAsLatin1(text)).toBe(Buffer.from(bytes).toString("latin1"));
     expect(textOfLatin1(bytesAsLatin1(text))).toBe(text);
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
 });
 
-test("texts compare as their bytes do", () => {
+test("texts compare as their bytes do", async () => {
   const property = fc.property(anyBytes, anyBytes, anyBytes, (shared, ...ends) => {
     const [one, other] = [concatBytes([shared, ends[0]]), concatBytes([shared, ends[1]])];
     const order = Buffer.compare(one, other);
     expect(Math.sign(compareText(textOfBytes(one), textOfBytes(other)))).toBe(order);
     expect(isTextAt(textOfBytes(one), other, 0, other.length)).toBe(order === 0);
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
 });
 
 test("no character beyond ASCII is encoded with an ASCII byte", () => {

@@ -38,7 +38,7 @@ export class TableClient {
   received(): string {
     const { fabric } = this.#table;
     let text = "";
-    for (let length = fabric.outboxLength(this.slot); length > 0; ) {
+    for (let length = fabric.outboxLength(this.slot); length > 0;) {
       const offset = fabric.outboxOffset(this.slot);
       text += decoder.decode(fabric.outboxBytes(this.slot).subarray(offset, offset + length));
       fabric.took(this.slot, length);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Text } from "../../../src/base/bytes.ts";
 import { accepted } from "../../../src/base/result.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";
@@ -41,7 +41,7 @@ async function read(api: object, wanted: Partial<typeof plain>): Promise<readonl
 describe("stored messages", () => {
   test("are the latest ones below a sequence, skipping removed messages", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uniqueArray(fc.integer({ min: 1, max: 300 }), { maxLength: 60 }),
         fc.integer({ min: 1, max: 310 }),
         async (some, before) => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Text } from "../../../src/base/bytes.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";
 import { WireReader } from "../../../src/client/wire-reader.ts";
@@ -41,10 +41,10 @@ describe("the server's output", () => {
     ]);
   });
 
-  test("keeps its messages intact when it frees the chunks, wherever these end", () => {
+  test("keeps its messages intact when it frees the chunks, wherever these end", async () => {
     const payloads = [20_000, 3, 40_000, 17_000, 0].map((size, at) => `${at}`.repeat(size));
     const bytes = utf8Bytes(payloads.map((one) => `MSG s 1 ${one.length}\r\n${one}\r\n`).join(""));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(fc.nat(bytes.length), fc.constantFrom(20_017, 20_031))),
         (cuts) => {

@@ -1,16 +1,16 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { writeArchiveHead } from "../../../src/formats/archive-head.ts";
 import { VarintWriter } from "../../../src/formats/varint-writer.ts";
 import { toZigzag, writeVarint } from "../../../src/formats/wide-varint.ts";
 
-test("a head that is encoded from numbers equals its 64-bit varints", () => {
+test("a head that is encoded from numbers equals its 64-bit varints", async () => {
   const micros = fc.oneof(
     fc.maxSafeInteger(),
     fc.nat(40_000),
     fc.constantFrom(0, 16_383, 16_384, 2 ** 53 - 1, 2 ** 53 + 2),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(micros, fc.nat(999), fc.maxSafeNat(), (timeMicros, restNanos, sequence) => {
       const timeNanos = BigInt(timeMicros) * 1000n + BigInt(restNanos);
       const out = new VarintWriter();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { goQuote, goQuoteAll, goQuoteBytes } from "../../../src/formats/go-quote.ts";
 
 // The expected values are the output of Go's %q.
@@ -33,8 +33,8 @@ test.each([
   expect(goQuoteBytes(Uint8Array.from(bytes))).toBe(quoted);
 });
 
-test("no bytes can break out of the quotes or the line", () => {
-  fc.assert(
+test("no bytes can break out of the quotes or the line", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const inside = goQuoteBytes(bytes).slice(1, -1);
       expect(inside).not.toMatch(/[\r\n\t\0]/);

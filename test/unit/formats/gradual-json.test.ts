@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { goJson } from "../../../src/formats/go-json.ts";
 import {
   GradualList,
@@ -72,9 +72,9 @@ function lazy(value: unknown): unknown {
   });
 }
 
-test("any document has the same text when parts of it are lazy", () => {
+test("any document has the same text when parts of it are lazy", async () => {
   const documents = fc.array(fc.jsonValue({ depthSize: "medium", maxDepth: 4 }));
-  fc.assert(
+  await fc.assert(
     fc.property(documents, fc.constantFrom("", "  ", "\t"), (list, indent) => {
       const pieces = jsonPieces(new GradualList(list, lazy), indent);
       expect([...pieces].join("")).toBe(goJson(list, indent));
@@ -83,10 +83,10 @@ test("any document has the same text when parts of it are lazy", () => {
   );
 });
 
-test("a long list has the same text, whichever of its items are lazy or omitted", () => {
+test("a long list has the same text, whichever of its items are lazy or omitted", async () => {
   const item = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constant(undefined));
   const lists = fc.array(item, { maxLength: 100, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(
       lists,
       fc.constantFrom("", "  "),

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount, createOperator, createServer, createUser, fromSeed } from "@nats-io/nkeys";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeNkeySeed,
   decodePublicNkey,
@@ -36,9 +36,9 @@ describe("an nkey", () => {
     expect(decodeNkeySeed(seed)).toEqual({ role, seed: new Uint8Array(32).fill(9) });
   });
 
-  test("round-trips for any key bytes", () => {
+  test("round-trips for any key bytes", async () => {
     const bytes = fc.uint8Array({ minLength: 32, maxLength: 32 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...firstLetters), bytes, ([role], key) => {
         expect(decodePublicNkey(encodePublicNkey(role, key))).toEqual({ role, key });
         expect(decodeNkeySeed(encodeNkeySeed(role, key))).toEqual({ role, seed: key });
@@ -83,8 +83,8 @@ describe("an nkey", () => {
     expect(decodePublicNkey(encodePublicNkey("user", new Uint8Array(31)))).toBeNull();
   });
 
-  test("parser never throws on arbitrary text", () => {
-    fc.assert(
+  test("parser never throws on arbitrary text", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom(..."ABCDUSXN234567=a") }), (text) => {
         decodePublicNkey(text);
         decodeNkeySeed(text);

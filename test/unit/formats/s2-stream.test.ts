@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { S2ChunkReader } from "../../../src/formats/s2-stream.ts";
 import { s2 } from "../../support/compression.ts";
 import { goStreams } from "../links/compression/go-streams.ts";
@@ -33,8 +33,8 @@ describe("a reader of S2 streams", () => {
       expect(read([bytes]) === text).toBe(true);
     });
 
-    test(`reads input split at any point: ${name}`, () => {
-      fc.assert(
+    test(`reads input split at any point: ${name}`, async () => {
+      await fc.assert(
         fc.property(fc.array(fc.nat(), { maxLength: 8 }), (places) => {
           expect(read(cut(bytes, places)) === text).toBe(true);
         }),
@@ -70,10 +70,10 @@ describe("a reader of S2 streams", () => {
     });
   }
 
-  test("never throws on arbitrary bytes", () => {
+  test("never throws on arbitrary bytes", async () => {
     const bytes = fc.uint8Array({ maxLength: 200 });
     const starts = fc.constantFrom(identifier, Buffer.alloc(0));
-    fc.assert(
+    await fc.assert(
       fc.property(starts, fc.array(bytes, { maxLength: 5 }), (start, pieces) => {
         read([start, ...pieces]);
       }),

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { crc32c } from "../../../src/formats/crc32c.ts";
 import { S2Error, S2StreamReader, S2StreamWriter } from "../../../src/formats/s2-stream.ts";
 import { s2 } from "../../support/compression.ts";
@@ -63,8 +63,8 @@ describe("a block of S2", () => {
     expect(s2.decodeBlock(hex(madeElsewhere.block), 100_000)).toEqual(text(repeated));
   });
 
-  test("of any bytes round-trips", () => {
-    fc.assert(
+  test("of any bytes round-trips", async () => {
+    await fc.assert(
       fc.property(compressible, (bytes) => {
         expect(roundTrip(bytes)).toEqual(bytes);
       }),

@@ -4,7 +4,7 @@ import { describe, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { chunkKind } from "../../../src/formats/s2-stream.ts";
 import { WasmS2 } from "../../../src/host/wasm-s2.ts";
 import { plainDecode, plainEncode, plainSum } from "../../reference/plain-s2.ts";
@@ -89,8 +89,8 @@ for (const path of [
       expect(plainEncode(bytes)).toEqual(s2.encodeBlock(bytes));
     });
 
-    test("match the twin's byte for byte, and round-trip", () => {
-      fc.assert(
+    test("match the twin's byte for byte, and round-trip", async () => {
+      await fc.assert(
         fc.property(texts, fc.nat(5), (bytes, before) => {
           const whole = Uint8Array.of(...Array.from({ length: before }, () => 7), ...bytes, 7);
           const made = s2.encodeChunk(whole, before, bytes.length, true).slice();
@@ -105,8 +105,8 @@ for (const path of [
       );
     });
 
-    test("are read as the twin reads them, whatever they contain", () => {
-      fc.assert(
+    test("are read as the twin reads them, whatever they contain", async () => {
+      await fc.assert(
         fc.property(elements, (block) => {
           const twins = plainDecode(block);
           const body = bodyOf(plainSum(twins ?? new Uint8Array(0)), block);
@@ -175,9 +175,9 @@ for (const path of [
       }
     });
 
-    test("end as the twin reads the same elements", () => {
+    test("end as the twin reads the same elements", async () => {
       const first = new Uint8Array(4 * mebibyte);
-      fc.assert(
+      await fc.assert(
         fc.property(texts, (bytes) => {
           const twins = plainEncode(bytes);
           fc.pre(twins !== null);

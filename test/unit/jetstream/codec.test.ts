@@ -2,7 +2,7 @@
 // formats are found in the source, and their values come from a reader that invents its input.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SequenceSet } from "../../../src/base/sequence-set.ts";
 import { VarintReader } from "../../../src/formats/varint-reader.ts";
 import { type Codec, configuredName, decode, encode, text } from "../../../src/jetstream/codec.ts";
@@ -15,7 +15,7 @@ import { internalsOf } from "../../support/module-internals.ts";
 import { seedOr } from "../../support/seeds.ts";
 
 const random = new SimulatedRandom(seedOr(1));
-const texts: readonly string[] = fc.sample(anyText, 200);
+const texts: readonly string[] = await fc.sample(anyText, { numRuns: 200 });
 /** Some fields contain another format. */
 const ranges: readonly Uint8Array[] = [
   new SequenceSet().dump(),
@@ -108,8 +108,8 @@ test.each(paths)("the formats of %s read what they wrote", async (path) => {
   }
 });
 
-test("the codecs of text keep every character", () => {
-  fc.assert(
+test("the codecs of text keep every character", async () => {
+  await fc.assert(
     fc.property(anyText, validText, (any, name) => {
       expect(decode(text(), encode(text(), any))).toBe(any);
       expect(decode(configuredName, encode(configuredName, name))).toBe(name);

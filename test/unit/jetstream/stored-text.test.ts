@@ -2,7 +2,7 @@
 // paths agree with the general ones. codec.test.ts covers the formats that are built from tables.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Text } from "../../../src/base/bytes.ts";
 import { bytesAsLatin1, textOfLatin1 } from "../../../src/base/latin1-text.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";
@@ -68,8 +68,11 @@ import { plainConfig, StreamRig } from "./stream/stream-rig.ts";
 
 const bytes: Uint8Array = Uint8Array.of(1);
 
-function forAll(texts: fc.Arbitrary<string>, check: (one: string, other: string) => void): void {
-  fc.assert(fc.property(texts, texts, check));
+async function forAll(
+  texts: fc.Arbitrary<string>,
+  check: (one: string, other: string) => void,
+): Promise<void> {
+  await fc.assert(fc.property(texts, texts, check));
 }
 
 function written(write: (writer: VarintWriter) => void): Uint8Array {
@@ -82,9 +85,9 @@ function readBack(entry: StreamEntry): ReturnType<typeof readEntry> {
   return readEntry(new EntryWriter(1_700_000_000_000_000_000n).write(entry).slice());
 }
 
-test("the fast paths for text write the same bytes as the general path", () => {
+test("the fast paths for text write the same bytes as the general path", async () => {
   const reused = new TextBytes();
-  forAll(anyText, (text, other) => {
+  await forAll(anyText, (text, other) => {
     const general = written((writer) => writer.range(utf8Bytes(text), 0, utf8Bytes(text).length));
     expect(written((writer) => writer.text(text))).toEqual(general);
     expect(written((writer) => writer.textBytes(reused.set(text)))).toEqual(general);
@@ -94,10 +97,10 @@ test("the fast paths for text write the same bytes as the general path", () => {
   });
 });
 
-test("the entries of a stream's log keep their text", () => {
+test("the entries of a stream's log keep their text", async () => {
   const range = { firstSequence: 1, lastSequence: 1, firstTimeMicros: 1, lastTimeMicros: 1 };
   const object = { ...range, messages: 1, messageBytes: 1, size: 1, indexSize: 1 };
-  forAll(anyText, (filter, name) => {
+  await forAll(anyText, (filter, name) => {
     const archive = { directory: filter, owner: name, epoch: 1, wrappedKey: bytes };
     const entries: readonly StreamEntry[] = [
       { kind: "purge", filter, below: 9, isFew: true, isEviction: true },
@@ -115,8 +118,8 @@ test("the entries of a stream's log keep their text", () => {
   });
 });
 
-test("a message entry keeps its subject, id and schedule", () => {
-  forAll(anyText, (subject, id) => {
+test("a message entry keeps its subject, id and schedule", async () => {
+  await forAll(anyText, (subject, id) => {
     const draft = Object.assign(new MessageDraft(), {
       sequence: 1,
       tags: 1,
@@ -134,9 +137,9 @@ test("a message entry keeps its subject, id and schedule", () => {
   });
 });
 
-test("the entry of a turn keeps filters and consumer names", () => {
+test("the entry of a turn keeps filters and consumer names", async () => {
   const reader = new ChangesReader();
-  forAll(anyText, (filter, name) => {
+  await forAll(anyText, (filter, name) => {
     const writer = new ChangesWriter();
     writer.add({ kind: "purge", filter, below: 9, isFew: true, isEviction: true });
     writer.addLedger(name, bytes);
@@ -145,8 +148,8 @@ test("the entry of a turn keeps filters and consumer names", () => {
   });
 });
 
-test("runs, separate entries and a snapshot store the same subjects, headers and ids", () => {
-  const ids = [...new Set(fc.sample(anyText, 100))];
+test("runs, separate entries and a snapshot store the same subjects, headers and ids", async () => {
+  const ids = [...new Set(await fc.sample(anyText, { numRuns: 100 }))];
   const sent = ids.map((id) => ({ subject: `s.${id}`, body: "", headers: { "Nats-Msg-Id": id } }));
   const [shared, separate] = [new ManualCommitRig(), new ManualCommitRig(separateEntries)];
   for (const rig of [shared, separate]) {
@@ -168,8 +171,8 @@ test("runs, separate entries and a snapshot store the same subjects, headers and
   }
 });
 
-test("stored configurations keep their text", () => {
-  forAll(validText, (name, text) => {
+test("stored configurations keep their text", async () => {
+  await forAll(validText, (name, text) => {
     const config = { ...plainConfig, name, description: text, subjects: [text] };
     expect(readBack({ kind: "configure", config })).toEqual({ kind: "configure", config });
     const consumer = {
@@ -188,8 +191,8 @@ test("stored configurations keep their text", () => {
   });
 });
 
-test("source positions keep their names", () => {
-  forAll(anyText, (stream, subject) => {
+test("source positions keep their names", async () => {
+  await forAll(anyText, (stream, subject) => {
     const indexName = `${stream} ${subject} >`;
     const state = positionsState(new Map([[indexName, newPosition(1)]]), 1);
     expect(parseSourceHeader(sourceHeader(indexName, 1, subject, ""))?.indexName).toBe(indexName);
@@ -203,7 +206,7 @@ test("a name survives as a bucket key, and as a directory in the journal of smal
     encoded(entries: readonly object[]): Uint8Array;
     decoded(stored: Uint8Array): Iterable<{ path: string }>;
   }>("src/storage/small-files.ts");
-  forAll(
+  await forAll(
     anyText.filter((name) => utf8Bytes(name).length <= 255),
     (stream, account) => {
       expect(nameOfSegment(streamPrefix({ account, stream }).split("/")[1] ?? "")).toBe(stream);
@@ -219,7 +222,7 @@ test("a redo record keeps the path of any stream", async () => {
   }>("src/storage/redo/redo-format.ts");
   const deps = { checksum: { of: () => 0n } } as unknown as LogDeps;
   const file = { read: () => 0 } as unknown as DiskFile;
-  forAll(anyText, (account, stream) => {
+  await forAll(anyText, (account, stream) => {
     const path = `${accountDirectoryName(account)}/streams/${directoryName(stream)}`;
     const identity = identityOf(deps, file, path, 2);
     const stored = new Uint8Array(redoOverhead + identity.length + bytes.length);
@@ -233,7 +236,7 @@ test("a forwarded API request keeps its text", async () => {
   const { recoded } = await internalsOf<{
     recoded(request: unknown, recode: (text: string) => string): unknown;
   }>("src/jetstream/control/cluster-dispatch.ts");
-  forAll(anyText, (stream, text) => {
+  await forAll(anyText, (stream, text) => {
     // The accepting server has already replaced the invalid bytes of the JSON body.
     const valid = text.toWellFormed();
     for (const operation of [
@@ -248,14 +251,14 @@ test("a forwarded API request keeps its text", async () => {
   });
 });
 
-test("an announced consumer keeps its text, and is withdrawn by its name", () => {
+test("an announced consumer keeps its text, and is withdrawn by its name", async () => {
   const state = {
     createdNanos: 1n,
     ledger: new ConsumerLedger(),
     clock: { now: 0, wallMillis: 1e12 },
     resume: 0,
   };
-  forAll(validText, (name, text) => {
+  await forAll(validText, (name, text) => {
     const adopted: unknown[] = [];
     const group = {
       peers: ["follower"],

@@ -1,7 +1,7 @@
 // Tests that every record that MQTT servers store or exchange keeps any text in each of its fields.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { textOfBytes, utf8Bytes } from "../../../src/base/text.ts";
 import { entriesOf, HeaderLookup, type Message } from "../../../src/mqtt/message/message.ts";
 import { type Codec, decode, encode } from "../../../src/mqtt/store/record-codec.ts";
@@ -107,7 +107,7 @@ test.each<[string, string, Any]>([
   ["transferCodec", "session/shared-groups", fc.record({ queue: text, message, mayTravel: flag })],
 ])("%s reads what it wrote", async (name, file, values) => {
   const codec = await codecOf(file, name);
-  fc.assert(
+  await fc.assert(
     fc.property(values, (value) => {
       expect(decode(codec, encode(codec, value))).toEqual(value);
     }),
@@ -117,16 +117,16 @@ test.each<[string, string, Any]>([
 test("the fast path of a publish writes the same bytes as the general path", async () => {
   const fast = await codecOf("store/operations", "operationCodec");
   const general = await codecOf("store/operations", "operationVariants");
-  fc.assert(
+  await fc.assert(
     fc.property(variants({ publish }), (value) => {
       expect(encode(fast, value)).toEqual(encode(general, value));
     }),
   );
 });
 
-test("a header that is looked up has the last value of the split block", () => {
+test("a header that is looked up has the last value of the split block", async () => {
   const piece = fc.constantFrom("A", "AB", "B", ":", " ", "\t", "\r", "\n", "\r\n", "\r\nA:", "ü");
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(piece, { maxLength: 20, size: "max" }),
       fc.constantFrom("A", "AB"),
@@ -146,7 +146,7 @@ test("a retained message is read back from its headers", async () => {
     linesOf(write: object, nowMillis: number): string;
     retainedOf(stored: object): Message;
   }>("src/mqtt/store/retained-messages.ts");
-  fc.assert(
+  await fc.assert(
     fc.property(message, (sent) => {
       const lines = textOfBytes(utf8Bytes(linesOf({ message: sent, time: "" }, 0)));
       const stored = {

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { decode as decodeAll, encode } from "@msgpack/msgpack";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   appended,
   count,
@@ -47,8 +47,8 @@ function readLike(model: unknown, input: RecordInput): unknown {
   return model instanceof Uint8Array ? input.binary() : input.scalar();
 }
 
-test("every value is read as the library reads it", () => {
-  fc.assert(
+test("every value is read as the library reads it", async () => {
+  await fc.assert(
     fc.property(value, fc.boolean(), (one, forceFloat32) => {
       const stored = encode(one, { forceFloat32 });
       const input = new RecordInput(stored);
@@ -61,8 +61,8 @@ test("every value is read as the library reads it", () => {
 
 const item = record({ number: count, name: appended(unicode) });
 
-test("the fields that a later release has appended are skipped", () => {
-  fc.assert(
+test("the fields that a later release has appended are skipped", async () => {
+  await fc.assert(
     fc.property(fc.array(value, { maxLength: 4 }), fc.boolean(), (unknown, forceFloat32) => {
       const stored = encode([[1, "a", ...unknown], [2], [3, null]], { forceFloat32 });
       expect(decode(listOf(item), stored)).toEqual([

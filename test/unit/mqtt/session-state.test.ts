@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { maxSessionQueueBytes } from "../../../src/mqtt/message/delivery-queue.ts";
 import type { Message } from "../../../src/mqtt/message/message.ts";
 import {
@@ -73,7 +73,7 @@ function operationOf(state: SessionState, kind: number, client: string, choice: 
   return all[kind] ?? attach(client);
 }
 
-test("a server that starts from a snapshot reaches the same state as one that applies every entry", () => {
+test("a server that starts from a snapshot reaches the same state as one that applies every entry", async () => {
   const step = fc.tuple(
     fc.constantFrom(0, 1, 2, 2, 3, 4, 4, 5, 6, 7, 8, 9, 10, 10, 10, 10, 11, 12, 13),
     fc.constantFrom("x", "y", "z"),
@@ -110,7 +110,7 @@ test("a server that starts from a snapshot reaches the same state as one that ap
       [],
     ]);
   };
-  fc.assert(fc.property(fc.array(step, { minLength: 40, maxLength: 80 }), fc.nat(), check), {
+  await fc.assert(fc.property(fc.array(step, { minLength: 40, maxLength: 80 }), fc.nat(), check), {
     seed: 1,
     numRuns: 100,
   });

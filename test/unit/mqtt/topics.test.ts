@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { interestOf, subjectOfTopic, topicOfSubject } from "../../../src/mqtt/message/topics.ts";
 import { PatternTrie } from "../../../src/subjects/pattern-trie.ts";
 import { isValidLiteral, isValidSubject } from "../../../src/subjects/subject.ts";
@@ -26,12 +26,12 @@ test.each([
   expect([subjectOfTopic(name), topicOfSubject(subject)]).toEqual([subject, name]);
 });
 
-test("every topic becomes a literal subject, and comes back unchanged", () => {
+test("every topic becomes a literal subject, and comes back unchanged", async () => {
   const isValid = (name: string): boolean => {
     const subject = subjectOfTopic(name) ?? "";
     return isValidSubject(subject) && isValidLiteral(subject) && topicOfSubject(subject) === name;
   };
-  fc.assert(fc.property(topic, isValid), { seed: 1, numRuns: 2000 });
+  await fc.assert(fc.property(topic, isValid), { seed: 1, numRuns: 2000 });
 });
 
 test.each(["", "a/+", "a#", "a\tb", "a\r\nPUB x", "\x7f", "\x85", "\uffff"])(
@@ -63,7 +63,7 @@ function matches(filter: readonly string[], name: readonly string[]): boolean {
   );
 }
 
-test("the filter index matches as the standard says, also after removals", () => {
+test("the filter index matches as the standard says, also after removals", async () => {
   const levels = (...names: string[]): fc.Arbitrary<string[]> =>
     fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 3 });
   const filter = fc
@@ -84,8 +84,11 @@ test("the filter index matches as the standard says, also after removals", () =>
       expected.toSorted(),
     );
   };
-  fc.assert(fc.property(fc.uniqueArray(filter, { maxLength: 12 }), levels("a", "$b", "*"), check), {
-    seed: 1,
-    numRuns: 500,
-  });
+  await fc.assert(
+    fc.property(fc.uniqueArray(filter, { maxLength: 12 }), levels("a", "$b", "*"), check),
+    {
+      seed: 1,
+      numRuns: 500,
+    },
+  );
 });

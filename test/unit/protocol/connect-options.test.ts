@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type ConnectOptions,
   clientLabel,
@@ -114,13 +114,13 @@ describe("CONNECT", () => {
     }
   });
 
-  test("survives any bytes", () => {
-    fc.assert(
+  test("survives any bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         decodeConnect(bytes);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), (json) => {
         decodeConnect(encoder.encode(json));
       }),

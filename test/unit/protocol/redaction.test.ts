@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { redactedConnect, redactedInput } from "../../../src/protocol/redaction.ts";
 
 test("a CONNECT is shown without its secrets", () => {
@@ -26,12 +26,12 @@ test.each([
   expect(redactedConnect(json)).not.toContain("s3cret");
 });
 
-test("everything else is shown as the client sent it", () => {
+test("everything else is shown as the client sent it", async () => {
   expect(redactedConnect('{ "verbose" : false, "lang":"go" }')).toBe(
     '{"verbose":false,"lang":"go"}',
   );
   expect(redactedConnect("null")).toBe("null");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (text) => {
       redactedConnect(text);
     }),

@@ -24,7 +24,7 @@ test("groups that always have work take turns, and the journal waits for each of
     turns.add(group);
   }
   const batches: number[] = [];
-  for (let syncedAt = 0; now < 1000; ) {
+  for (let syncedAt = 0; now < 1000;) {
     const began = now;
     turns.beforeWrite(began >= syncedAt);
     if (began >= syncedAt && !turns.blocksJournal) {

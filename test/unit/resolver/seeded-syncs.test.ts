@@ -79,7 +79,7 @@ class Member {
    * overtakes waiting merges, so it is repeated until it needs no time, and thus follows no work.
    */
   async settle(): Promise<void> {
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       await new Promise((resolve) => setImmediate(resolve));
       const done = this.store.remove("");
       await new Promise((resolve) => setImmediate(resolve));

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   accountDirectoryName,
   accountOfDirectory,
@@ -7,8 +7,8 @@ import {
   nameOfDirectory,
 } from "../../../src/storage/asset-names.ts";
 
-test("any name round-trips through its directory name, and two names never share a directory", () => {
-  fc.assert(
+test("any name round-trips through its directory name, and two names never share a directory", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 20 }), (name) => {
       const directory = directoryName(name);
       expect(nameOfDirectory(directory)).toBe(name);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { collide, isSubset, matches } from "../../../src/subjects/overlap.ts";
 import { PatternTrie } from "../../../src/subjects/pattern-trie.ts";
 import { isValidSubject } from "../../../src/subjects/subject.ts";
@@ -35,16 +35,16 @@ function matchesByDefinition(of: string, subject: string): boolean {
 }
 
 describe("patterns", () => {
-  test("match as defined", () => {
-    fc.assert(
+  test("match as defined", async () => {
+    await fc.assert(
       fc.property(pattern, fc.constantFrom(...universe), (of, subject) => {
         expect(matches(of, subject)).toBe(matchesByDefinition(of, subject));
       }),
     );
   });
 
-  test("are subsets when all their subjects are", () => {
-    fc.assert(
+  test("are subsets when all their subjects are", async () => {
+    await fc.assert(
       fc.property(pattern, pattern, (inner, outer) => {
         const all = universe
           .filter((subject) => matches(inner, subject))
@@ -62,8 +62,8 @@ describe("patterns", () => {
     );
   });
 
-  test("collide when they share a subject", () => {
-    fc.assert(
+  test("collide when they share a subject", async () => {
+    await fc.assert(
       fc.property(pattern, pattern, (one, other) => {
         const shared = universe.some((subject) => matches(one, subject) && matches(other, subject));
         expect(collide(one, other)).toBe(shared);
@@ -100,8 +100,8 @@ describe("patterns", () => {
 describe("a set of patterns", () => {
   const patterns = fc.array(pattern, { maxLength: 8 });
 
-  test("finds what matches, covers and collides, as the rules for two patterns say", () => {
-    fc.assert(
+  test("finds what matches, covers and collides, as the rules for two patterns say", async () => {
+    await fc.assert(
       fc.property(patterns, pattern, fc.constantFrom(...universe), (entries, wanted, subject) => {
         const set = new PatternTrie<number>();
         for (const [index, entry] of entries.entries()) {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { anyByte, deadState, noByte, PatternSteps } from "../../../src/subjects/pattern-steps.ts";
 
@@ -11,8 +11,8 @@ const subject = fc
   .map((tokens) => tokens.join("."));
 const pattern = subject.filter((text) => !text.slice(0, -1).includes(">"));
 
-test("a set of patterns matches a subject if any one of them does", () => {
-  fc.assert(
+test("a set of patterns matches a subject if any one of them does", async () => {
+  await fc.assert(
     fc.property(fc.array(pattern, { maxLength: 6 }), subject, (patterns, published) => {
       const steps = new PatternSteps(patterns);
       const bytes = bytesOf(`..${published}.`);

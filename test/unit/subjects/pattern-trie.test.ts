@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { collide, isSubset, matches } from "../../../src/subjects/overlap.ts";
 import { firstCollision, PatternTrie } from "../../../src/subjects/pattern-trie.ts";
 
@@ -8,8 +8,8 @@ const pattern = fc
   .tuple(fc.array(token, { minLength: 0, maxLength: 3 }), fc.constantFrom("a", "b", "*", ">"))
   .map(([tokens, last]) => [...tokens, last].join("."));
 
-test("patterns collide when some subject matches both", () => {
-  fc.assert(
+test("patterns collide when some subject matches both", async () => {
+  await fc.assert(
     fc.property(fc.array(pattern, { maxLength: 4 }), pattern, (taken, wanted) => {
       const subjects = PatternTrie.of(taken);
       expect(subjects.collides([wanted])).toBe(taken.some((other) => collide(other, wanted)));
@@ -29,8 +29,8 @@ test("a removed pattern no longer collides, unless it was added twice", () => {
 
 const patterns = fc.array(pattern, { maxLength: 5 });
 
-test("pairs of patterns that overlap or contain each other are found within a trie", () => {
-  fc.assert(
+test("pairs of patterns that overlap or contain each other are found within a trie", async () => {
+  await fc.assert(
     fc.property(patterns, (all) => {
       const tree = PatternTrie.of(all);
       const related = (relation: (one: string, other: string) => boolean): boolean =>
@@ -41,8 +41,8 @@ test("pairs of patterns that overlap or contain each other are found within a tr
   );
 });
 
-test("the first pair that shares subjects is named", () => {
-  fc.assert(
+test("the first pair that shares subjects is named", async () => {
+  await fc.assert(
     fc.property(patterns, (all) => {
       const meets = (one: string, from: number): number =>
         all.findIndex((other, place) => place >= from && collide(one, other));
@@ -93,7 +93,7 @@ test("a pattern may have any number of values", () => {
   expect(trie.colliding(">").length).toBe(1_000_000);
 });
 
-test("after any additions and removals, lookups agree with comparing each pattern", () => {
+test("after any additions and removals, lookups agree with comparing each pattern", async () => {
   const change = fc.record({ isAdded: fc.boolean(), pattern, value: fc.nat(1) });
   const property = fc.property(
     fc.array(change, { maxLength: 60, size: "max" }),
@@ -123,5 +123,5 @@ test("after any additions and removals, lookups agree with comparing each patter
       expect(trie.isEmpty).toBe(true);
     },
   );
-  fc.assert(property, { seed: 1, numRuns: 1000 });
+  await fc.assert(property, { seed: 1, numRuns: 1000 });
 });

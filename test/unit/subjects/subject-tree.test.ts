@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { atOnce } from "../../../src/base/gradual.ts";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { PatternSteps } from "../../../src/subjects/pattern-steps.ts";
@@ -66,7 +66,7 @@ function alsoInParts(
   } while (parts.length > count);
   expect(parts).toEqual(whole);
   const stepped: string[] = [];
-  for (const position = new WalkPosition(); !position.isComplete; ) {
+  for (const position = new WalkPosition(); !position.isComplete;) {
     walk((_, subject) => stepped.push(subject.text) > 0, position.allow(1));
   }
   expect(stepped).toEqual(whole);
@@ -93,8 +93,8 @@ const patternText = fc
   });
 
 describe("a tree of subjects", () => {
-  test("knows the common prefix of all its subjects", () => {
-    fc.assert(
+  test("knows the common prefix of all its subjects", async () => {
+    await fc.assert(
       fc.property(
         fc.array(subjectText, { minLength: 1, maxLength: 6 }),
         fc.array(subjectText, { maxLength: 3 }),
@@ -112,12 +112,12 @@ describe("a tree of subjects", () => {
     expect([new SubjectTree().allBegin("a"), treeOf("a").allBegin(null)]).toEqual([false, false]);
   });
 
-  test("gives the lower bound that a walk finds, or a safe one if it gives up", () => {
+  test("gives the lower bound that a walk finds, or a safe one if it gives up", async () => {
     const entries = fc.array(fc.tuple(subjectText, fc.nat(99), fc.nat(9)), { maxLength: 60 });
     const patterns = fc.array(patternText, { minLength: 1, maxLength: 2 });
     const wide = Array.from({ length: 0x7f }, (_, code) => String.fromCharCode(code + 1));
     const base = fc.constantFrom(0, 2 ** 32 - 50);
-    fc.assert(
+    await fc.assert(
       fc.property(entries, patterns, fc.nat(99), base, (all, wanted, distance, offset) => {
         const tree = new SubjectTree();
         const dense = offset > 0 ? wide.map((subject, at) => [subject, 200 - at, 0] as const) : [];
@@ -137,8 +137,8 @@ describe("a tree of subjects", () => {
     );
   });
 
-  test("can be walked starting from any subject", () => {
-    fc.assert(
+  test("can be walked starting from any subject", async () => {
+    await fc.assert(
       fc.property(
         fc.array(subjectText, { maxLength: 60 }),
         patternText,
@@ -159,9 +159,9 @@ describe("a tree of subjects", () => {
     );
   });
 
-  test("contains what a map would, in order of bytes, after any inserts and removes", () => {
+  test("contains what a map would, in order of bytes, after any inserts and removes", async () => {
     const step = fc.record({ subject: subjectText, removes: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const tree = new SubjectTree();
         const plain = new Map<string, number>();
@@ -219,8 +219,8 @@ describe("a tree of subjects", () => {
     expect(contentOf(tree) === expected).toBe(false);
   });
 
-  test("matches according to the wildcard rules, each subject once and in order", () => {
-    fc.assert(
+  test("matches according to the wildcard rules, each subject once and in order", async () => {
+    await fc.assert(
       fc.property(
         fc.array(subjectText, { maxLength: 60 }),
         fc.array(patternText, { minLength: 1, maxLength: 3 }),

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { tokenAt, tokenCount, tokenEnd, tokensOf } from "../../../src/subjects/tokens.ts";
 
 test("tokens are counted from one", () => {
@@ -12,9 +12,9 @@ test("tokens are counted from one", () => {
   expect(tokenEnd("ab.c", 0)).toBe(2);
 });
 
-test("walking agrees with splitting", () => {
+test("walking agrees with splitting", async () => {
   const subject = fc.string({ unit: fc.constantFrom("a", "b", "."), maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(subject, (text) => {
       const tokens = tokensOf(text);
       expect(tokenCount(text)).toBe(text === "" ? 0 : tokens.length);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   partitionOf,
   SubjectTransform,
@@ -189,9 +189,9 @@ describe("a reversible transform", () => {
     expect(back?.apply("b.2.x.3.1.t.u")).toBe("a.1.2.3.t.u");
   });
 
-  test("reverses to the original subject for any order of wildcards", () => {
+  test("reverses to the original subject for any order of wildcards", async () => {
     const order = fc.shuffledSubarray([1, 2, 3, 4], { minLength: 4, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(order, (wildcards) => {
         const destination = wildcards.map((wildcard) => `$${wildcard}`).join(".");
         const forth = SubjectTransform.parseReversible("*.k.*.*.*", `to.${destination}`);
@@ -216,13 +216,13 @@ describe("placeholders", () => {
   });
 });
 
-test("arbitrary destinations and subjects never make a transform throw", () => {
+test("arbitrary destinations and subjects never make a transform throw", async () => {
   const token = fc.oneof(
     fc.constantFrom("*", ">", "$1", "{{partition(3,1)}}", "{{split(1,-)}}", "{{right(1,2)}}"),
     fc.string({ maxLength: 6 }),
   );
   const subject = fc.array(token, { maxLength: 4 }).map((tokens) => tokens.join("."));
-  fc.assert(
+  await fc.assert(
     fc.property(subject, subject, subject, (source, destination, published) => {
       const parsed = SubjectTransform.parse(source, destination);
       if (parsed.ok) {

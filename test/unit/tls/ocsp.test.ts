@@ -5,7 +5,7 @@ import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   defaultOcspCacheOptions,
   defaultOcspPeerOptions,
@@ -96,15 +96,11 @@ describe.skipIf(!hasOpenssl)("with openssl installed", () => {
     const link = { certificate: ocsp.describe(derOf(peer)), issuer: ocsp.describe(derOf(ca.root)) };
     const original = await ocsp.verify(response, link);
     expect(original).toMatchObject({ value: { status: "revoked" } });
-    const property = fc.asyncProperty(
-      fc.nat(response.length - 1),
-      fc.nat(255),
-      async (at, byte) => {
-        const result = await ocsp.verify(response.with(at, byte), link);
-        expect(result.ok ? result : original).toEqual(original);
-        expect((await ocsp.verify(response.subarray(0, at), link)).ok).toBe(false);
-      },
-    );
+    const property = fc.property(fc.nat(response.length - 1), fc.nat(255), async (at, byte) => {
+      const result = await ocsp.verify(response.with(at, byte), link);
+      expect(result.ok ? result : original).toEqual(original);
+      expect((await ocsp.verify(response.subarray(0, at), link)).ok).toBe(false);
+    });
     await fc.assert(property, { seed: 1, numRuns: 200 });
   });
 

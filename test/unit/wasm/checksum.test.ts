@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Checksum } from "../../../src/wasm/checksum.ts";
 import {
   plainCheckRecords,
@@ -26,8 +26,8 @@ for (const path of [
       expect(checksum.of(new TextEncoder().encode("abc"))).toBe(0x44bc2cf5ad770999n);
     });
 
-    test("of any bytes matches the twin's", () => {
-      fc.assert(
+    test("of any bytes matches the twin's", async () => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
           expect(checksum.of(bytes)).toBe(plainChecksum(bytes));
         }),
@@ -67,8 +67,8 @@ for (const path of [
     const runs = fc.array(fc.uint8Array({ maxLength: 90 }), { maxLength: 12 }).map(runOf);
     const salts = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 
-    test("of a run of records matches the twin's, record by record", () => {
-      fc.assert(
+    test("of a run of records matches the twin's, record by record", async () => {
+      await fc.assert(
         fc.property(runs, salts, fc.nat(20), (run, salt, before) => {
           const mine = new Uint8Array(before + run.length + 3).fill(7);
           mine.set(run, before);
@@ -82,8 +82,8 @@ for (const path of [
       );
     });
 
-    test("of bytes in its own memory equals that of the same bytes elsewhere", () => {
-      fc.assert(
+    test("of bytes in its own memory equals that of the same bytes elsewhere", async () => {
+      await fc.assert(
         fc.property(runs, salts, fc.nat(20), (run, salt, before) => {
           const inside = checksum.room.subarray(4096, 4096 + before + run.length + 3).fill(7);
           inside.set(run, before);
@@ -110,8 +110,8 @@ for (const path of [
       expect(checksum.of(long)).toBe(Bun.hash.xxHash64(long.slice()));
     });
 
-    test("of a corrupted run is valid up to the damaged record, as in the twin", () => {
-      fc.assert(
+    test("of a corrupted run is valid up to the damaged record, as in the twin", async () => {
+      await fc.assert(
         fc.property(
           runs,
           salts,

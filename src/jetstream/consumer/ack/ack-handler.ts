@@ -223,7 +223,7 @@ export class AckHandler implements AckConfirmer {
     const { stream } = core.deps;
     const isInterest = stream.config.retention === "interest";
     let count = 0;
-    for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
+    for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence;) {
       const one = pending.sequence(at);
       if (one === sequence || !pending.isUnsent(at)) {
         if (isInterest && ++count > maxRemovedAtOnce) {
@@ -286,7 +286,7 @@ export class AckHandler implements AckConfirmer {
     // A redelivery or a lost delivery can move the floor's consumer sequence past that of messages
     // which are still pending.
     const { pending } = ledger;
-    for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
+    for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence;) {
       core.acknowledge(pending.sequence(at));
       at = pending.first();
     }

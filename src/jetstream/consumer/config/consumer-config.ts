@@ -2,12 +2,7 @@
 // counts are numbers.
 
 export type DeliverPolicy =
-  | "all"
-  | "last"
-  | "new"
-  | "by_start_sequence"
-  | "by_start_time"
-  | "last_per_subject";
+  "all" | "last" | "new" | "by_start_sequence" | "by_start_time" | "last_per_subject";
 export type AckPolicy = "none" | "all" | "explicit" | "flow_control";
 export type PriorityPolicy = "none" | "overflow" | "pinned_client" | "prioritized";
 

@@ -217,7 +217,7 @@ export class KeyQueues {
    * needs a refill.
    */
   nextToRefill(): number {
-    for (let target = this.#target ?? this.#beginPass(); target !== null; ) {
+    for (let target = this.#target ?? this.#beginPass(); target !== null;) {
       const sequence = this.#backlogged.nextPresent(this.#passAt);
       const hasMissed = target.missedPass === this.#pass;
       if (!hasMissed && target.overflowFrom > 0) {

@@ -114,7 +114,7 @@ export class MessageKey {
     const end = headerStart + headerLength;
     this.#valueStart = 0;
     this.#valueEnd = 0;
-    for (let line = lineStop(bytes, headerStart, end) + lineEndLength; line < end; ) {
+    for (let line = lineStop(bytes, headerStart, end) + lineEndLength; line < end;) {
       let stop = lineStop(bytes, line, end);
       if (this.#hasName(bytes, line, stop)) {
         let start = line + this.#name.length;

@@ -538,7 +538,7 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
 
   /** `visit` may remove the request that it is called with. */
   #each(visit: (request: PullRequest) => void): void {
-    for (let request = this.#queue.head; request !== null; ) {
+    for (let request = this.#queue.head; request !== null;) {
       const { next } = request;
       visit(request);
       request = next;

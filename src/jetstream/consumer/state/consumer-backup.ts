@@ -167,7 +167,7 @@ function addStoredToBacklog(
   const last = Math.min(ledger.deliveredStream, store.state.lastSequence);
   let backloggedEnd = 0;
   let storedEnd = 0;
-  for (let at = backlogged.nextPresent(1); at > 0 && at <= last; ) {
+  for (let at = backlogged.nextPresent(1); at > 0 && at <= last;) {
     let next = Math.min(store.nextPresent(at), last + 1);
     if (next === at) {
       backloggedEnd = backloggedEnd > at ? backloggedEnd : backlogged.nextAbsent(at);

@@ -139,7 +139,7 @@ function dropMissingPending(
   below = Number.POSITIVE_INFINITY,
 ): void {
   let stepsLeft = 0;
-  for (let index = pending.firstFrom(from); index !== -1 && store.state.deleted > 0; ) {
+  for (let index = pending.firstFrom(from); index !== -1 && store.state.deleted > 0;) {
     const sequence = pending.sequence(index);
     if (sequence >= below) {
       return;
@@ -164,7 +164,7 @@ export function dropMissingBacklogged(ledger: ConsumerLedger, store: MessageStor
   const backlogged = ledger.order?.backlogged;
   const { deleted, firstSequence } = store.state;
   const end = deleted > 0 ? store.state.lastSequence + 1 : firstSequence;
-  for (let at = backlogged?.nextPresent(from) ?? -1; at >= 0 && at < end; ) {
+  for (let at = backlogged?.nextPresent(from) ?? -1; at >= 0 && at < end;) {
     if (isMissing(store, at)) {
       ledger.dropBacklogged(at);
     }

@@ -31,8 +31,7 @@ interface Format {
 type Kind<Name> = Extract<Notice, { kind: Name }>;
 /** The kinds of one format, in which "leaving" has these further fields. */
 type Kinds<Names, Fields> =
-  | Kind<Names | "holding">
-  | ({ kind: "leaving"; stream: HeldStream; round: number } & Fields);
+  Kind<Names | "holding"> | ({ kind: "leaving"; stream: HeldStream; round: number } & Fields);
 
 const id = text();
 const round = number;

@@ -75,7 +75,7 @@ function* identified(
 
 function* messagesIn(contents: readonly Content[]): Iterable<readonly [number, Message]> {
   for (const draft of contents.values().flatMap(draftsIn)) {
-    for (const group = draft.groups(); !draft.isUnwanted && group.next(); ) {
+    for (const group = draft.groups(); !draft.isUnwanted && group.next();) {
       for (let index = 0; index < group.count; index++) {
         const { headerBytes, headerStart, headerLength, bodyBytes, bodyStart, bodyLength } =
           group.select(index);

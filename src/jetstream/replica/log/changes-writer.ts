@@ -126,7 +126,7 @@ export class ChangesWriter {
         const pooled = entryBuffers.take(writer.length + estimatedBytes(change) + spareBytes);
         this.#long = { pooled, usual: writer.moveTo(pooled) };
       }
-      for (const group = change.groups(); group.next(); ) {
+      for (const group = change.groups(); group.next();) {
         this.#addGroup(change, group);
       }
     } else if (change.kind === "remove") {

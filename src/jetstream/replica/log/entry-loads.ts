@@ -86,10 +86,7 @@ function probe(loads: RemovalLoads, change: ReturnType<typeof readEntry>): boole
   if (change?.kind === "remove") {
     loads.probeMessage(change.sequence);
   } else if (change?.kind === "append" && (change.replaces || change.rollup === "sub")) {
-    for (
-      const group = change.groups();
-      group.next() && (group.first === 0 || loads.takeProbe());
-    ) {
+    for (const group = change.groups(); group.next() && (group.first === 0 || loads.takeProbe());) {
       loads.probeSubject(group.subject, 1);
     }
   }

@@ -112,7 +112,7 @@ export class EntryWriter {
 
   #draft(draft: MessageDraft): void {
     const flags = flagsOf(draft);
-    for (const group = draft.groups(); group.next(); ) {
+    for (const group = draft.groups(); group.next();) {
       for (let index = 0; index < group.count; index++) {
         const message = group.select(index);
         this.#message(message, group.subject, index === 0 ? flags : flags | messageFlag.follows);
@@ -143,7 +143,7 @@ export class EntryWriter {
     writer.number(run.total);
     writer.number(run.sequence);
     writer.number(run.timeMicros);
-    for (const group = run.groups(); group.next(); ) {
+    for (const group = run.groups(); group.next();) {
       writer.textBytes(group.subject);
       writer.number(group.count);
       for (let index = 0; index < group.count; index++) {

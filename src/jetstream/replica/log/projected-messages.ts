@@ -245,7 +245,7 @@ export class ProjectedMessages {
     if (rollup !== "") {
       this.#purge(rollup === "sub" ? draft.subject : "", 0, sequence);
     }
-    for (const group = draft.groups(); group.next(); ) {
+    for (const group = draft.groups(); group.next();) {
       for (let index = 0; index < group.count; index++) {
         this.#addMessage(group.select(index), group.subject);
       }

@@ -105,7 +105,7 @@ export class ProposedRows {
       return guess;
     }
     let low = 0;
-    for (let high = sequences.length; low < high; ) {
+    for (let high = sequences.length; low < high;) {
       const middle = (low + high) >>> 1;
       if ((sequences[middle] ?? 0) < sequence) {
         low = middle + 1;

@@ -65,7 +65,7 @@ export class LostMessageRepair {
   #wanted(from: number, count: number = Number.POSITIVE_INFINITY): Runs {
     const { awaited } = this.#context.integrity;
     const wanted: number[] = [];
-    for (let next = from, left = count; left > 0 && wanted.length < maxWantedRuns * 2; ) {
+    for (let next = from, left = count; left > 0 && wanted.length < maxWantedRuns * 2;) {
       const first = awaited.nextPresent(next);
       if (first < 0) {
         break;
@@ -176,7 +176,7 @@ function* commonRuns(
   from = 0,
   to: number = Number.MAX_SAFE_INTEGER,
 ): Generator<readonly [first: number, last: number]> {
-  for (let next = from; next <= to; ) {
+  for (let next = from; next <= to;) {
     const firsts = sets.map((set) => set.nextPresent(next));
     if (firsts.includes(-1)) {
       return;

@@ -154,7 +154,7 @@ export class SnapshotReceiver {
       this.#remove(from, below);
       this.#next = below;
     } else if (kind === recordKind.lostRemote && !reader.isBroken) {
-      for (let at = store.index.nextAbsent(from); at < below; ) {
+      for (let at = store.index.nextAbsent(from); at < below;) {
         const end = Math.min(below, store.nextPresent(at));
         store.integrity?.markLost(at, end - 1);
         at = store.index.nextAbsent(end);

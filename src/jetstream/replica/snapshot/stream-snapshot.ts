@@ -190,7 +190,7 @@ export class StreamSnapshot implements SnapshotSource {
 
   /** Returns whether consumers may remain. */
   #addConsumers(): boolean {
-    for (let steps = 0; this.#piece.length < maxPieceBytes && steps < maxPieceSteps; ) {
+    for (let steps = 0; this.#piece.length < maxPieceBytes && steps < maxPieceSteps;) {
       const { value } = this.#consumers.next();
       if (value === undefined) {
         return false;
@@ -243,7 +243,7 @@ export class StreamSnapshot implements SnapshotSource {
     const { firstSequence: first } = object;
     const below = object.lastSequence + 1;
     const removed = new SequenceSet();
-    for (let next = first; next < below; ) {
+    for (let next = first; next < below;) {
       const { state, last } = runAt(integrity, next);
       if (state === "removed") {
         removed.addRange(next, Math.min(last, below - 1));

@@ -359,7 +359,7 @@ function* applyRemovals(
     }
   }
   yield* removeRun(0, removedBelow - 1);
-  for (let first = removed.nextPresent(0); isDone && first >= 0 && first <= state.lastSequence; ) {
+  for (let first = removed.nextPresent(0); isDone && first >= 0 && first <= state.lastSequence;) {
     const end = removed.nextAbsent(first);
     yield* removeRun(first, end - 1);
     first = removed.nextPresent(end);

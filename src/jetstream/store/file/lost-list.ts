@@ -113,7 +113,7 @@ export class LostList implements LostMessages {
     }
     all.clear();
     kept.eachRun((first, last) => {
-      for (let at = index.nextAbsent(first); at <= last; ) {
+      for (let at = index.nextAbsent(first); at <= last;) {
         const present = index.nextPresent(at);
         const end = present > index.state.lastSequence ? last : Math.min(last, present - 1);
         all.addRange(at, end);

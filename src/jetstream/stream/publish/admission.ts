@@ -225,7 +225,7 @@ export class Admission {
       retention === "interest" ||
       (draft.needsConsumer && metadata?.[extensionKeys.definitions.pendingRetention])
     ) {
-      for (const group = draft.groups(); group.next(); ) {
+      for (const group = draft.groups(); group.next();) {
         if (!this.#stream.isWanted(group.subject)) {
           if (group.first === 0 && isDeletedBySender(draft)) {
             return apiErrors.streamStoreFailed(

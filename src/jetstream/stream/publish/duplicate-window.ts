@@ -275,7 +275,7 @@ export class DuplicateWindow {
       const view = new DataView(
         new ArrayBuffer(Math.min(end - first, pageEntries) * writtenIdBytes),
       );
-      for (let from = first; from < end; ) {
+      for (let from = first; from < end;) {
         const page = pages[from >>> pageBits] ?? noPage;
         const count = Math.min(end - from, pageEntries - (from & positionMask));
         for (let index = 0; index < count; index++) {

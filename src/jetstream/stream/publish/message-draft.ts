@@ -334,7 +334,7 @@ export class MessageDraft {
    */
   countWithin(kind: CostKind, bytes: number): number {
     let count = this.total;
-    for (let cost = this.cost(kind); cost > bytes && count > 1; ) {
+    for (let cost = this.cost(kind); cost > bytes && count > 1;) {
       count--;
       const contentBytes = this.subjectLengthOf(count) + this.sizeOf(count);
       cost -= runCost(kind, this.headerLength > 0, 1, contentBytes);

@@ -183,7 +183,7 @@ export class WaitingPublishes {
     if (loads === undefined || !loads.takeProbe()) {
       return false;
     }
-    for (const group = draft.groups(); group.next() && (group.first === 0 || loads.takeProbe()); ) {
+    for (const group = draft.groups(); group.next() && (group.first === 0 || loads.takeProbe());) {
       loads.probeSubject(group.subject, min);
       if (loads.takePending() !== null) {
         this.isLoading = true;

@@ -294,7 +294,7 @@ function* sendBatch(
   const repeat = (): ReadResult =>
     readRemoved(response, store, filter, next) ? "found" : readNext(store, filter, next, message);
   yield* afterOtherGets(response, upcoming);
-  for (let hasRoom = true; hasRoom && sender.sent < batch; ) {
+  for (let hasRoom = true; hasRoom && sender.sent < batch;) {
     if (sender.sent > 0) {
       yield null;
     }

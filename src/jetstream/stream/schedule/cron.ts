@@ -168,7 +168,7 @@ function startOfDay(epochDay: number, zone: ScheduleZone): number {
 function nextOfDay(cron: Cron, from: number, epochDay: number, zone: ScheduleZone): number | null {
   const wallMidnight = epochDay * secondsPerDay;
   let period = zone.periodAt(from);
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     period = at < period.below ? period : zone.periodAt(at);
     const ofDay = (at + period.offset - wallMidnight) | 0;
     if (ofDay < 0 || ofDay >= secondsPerDay) {

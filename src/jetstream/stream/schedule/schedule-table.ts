@@ -247,7 +247,7 @@ export class ScheduleTable {
     // No timer is set until the batch is done.
     this.#wakesAtMicros = 0;
     this.#reviewDueTimes(nowMicros);
-    for (let left = fireBatchSize; left > 0 && this.#isStarted && this.#core.failure === null; ) {
+    for (let left = fireBatchSize; left > 0 && this.#isStarted && this.#core.failure === null;) {
       const sequence = this.times.firstAttempt(nowMicros);
       const due = this.times.dueOf(sequence);
       if (due === null) {

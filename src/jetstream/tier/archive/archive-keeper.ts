@@ -766,7 +766,7 @@ export class ArchiveKeeper implements Disposable {
       return isIntact ? page : null;
     };
     const pages: WrittenPage[] = [];
-    for (let at = 0; at < objects.length; ) {
+    for (let at = 0; at < objects.length;) {
       let page = reusableAt(at);
       if (page === null) {
         let end = at + 1;

@@ -42,8 +42,7 @@ export interface FormerManifest {
  * changes that the store lacks.
  */
 export type Takeover =
-  | FormerManifest
-  | { readonly kind: "none" | "unlisted" | "damaged" | "ahead" };
+  FormerManifest | { readonly kind: "none" | "unlisted" | "damaged" | "ahead" };
 
 const maxListings = 3;
 

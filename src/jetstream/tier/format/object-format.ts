@@ -139,7 +139,7 @@ export class ObjectWriter {
     let isFirst = true;
     // The records from `at` up to this offset are already in the block, after its accepted ones.
     let copiedEnd = 0;
-    for (let at = start; !this.isFull && isPlausible(view, at, end - at); ) {
+    for (let at = start; !this.isFull && isPlausible(view, at, end - at);) {
       const length = view.getInt32(at, true);
       const sequence = readUint64(view, at + fieldOffset.sequence);
       const isMessage = bytes[at + fieldOffset.kind] === recordKind.message;

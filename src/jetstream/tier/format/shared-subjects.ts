@@ -130,7 +130,7 @@ export class SharedSubjects {
    */
   markUsed(content: Uint8Array, used: Uint8Array): number {
     let marked = 0;
-    for (const entries = new Entries(content); entries.next(); ) {
+    for (const entries = new Entries(content); entries.next();) {
       if (used[entries.number] === 0 && this.#lengths[entries.number] !== 0) {
         used[entries.number] = 1;
         marked++;

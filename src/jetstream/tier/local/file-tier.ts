@@ -219,7 +219,7 @@ export class FileTier {
       store.removeBelow(Math.min(firstSequence, index.state.lastSequence + 1));
     }
     if (overlapped?.name === object.name) {
-      for (let at = removed.nextPresent(start); at >= 0 && at <= lastSequence; ) {
+      for (let at = removed.nextPresent(start); at >= 0 && at <= lastSequence;) {
         store.remove(at, false);
         at = removed.nextPresent(store.nextPresent(at + 1));
       }
@@ -395,7 +395,7 @@ export class FileTier {
       return 0;
     }
     let last = 0;
-    for (let at = all.nextPresent(firstSequence); at >= 0 && at <= lastSequence; ) {
+    for (let at = all.nextPresent(firstSequence); at >= 0 && at <= lastSequence;) {
       if (remote.restoreTo(index, at)) {
         lost.restored(at);
         integrity.awaited.remove(at);

@@ -9,8 +9,7 @@ import { objectKey, type TieredStorage } from "../tiered-storage.ts";
 import { objectFrom } from "./upload-plan.ts";
 
 export type CheckResult =
-  | { readonly kind: "intact" }
-  | { readonly kind: "damaged" | "unknown"; readonly reason: string };
+  { readonly kind: "intact" } | { readonly kind: "damaged" | "unknown"; readonly reason: string };
 
 interface Entry extends DamagedObject {
   /** The block that failed verification, or null if the object is missing or has the wrong size. */

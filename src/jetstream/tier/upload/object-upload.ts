@@ -126,7 +126,7 @@ async function build(
   if (typeof failure === "string") {
     return failure;
   }
-  for (let fruitless = 0; ; ) {
+  for (let fruitless = 0; ;) {
     const before = writer.messages;
     const isRead = await longWork.resultOf("upload", copyMessages(deps, range, writer));
     term.check();

@@ -105,7 +105,7 @@ export function* findWasteful(
 ): Gradual<readonly RemoteObject[]> {
   const evicts = config.maxAgeNanos > 0n || config.maxBytes > 0 || config.maxMessages > 0;
   const small: RemoteObject[] = [];
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const object = objectFrom(store.tier?.objects ?? [], next);
     if (object === undefined) {
       return [];

@@ -508,7 +508,7 @@ export class Uploader implements Disposable {
   /** Takes the objects in rotation, because one of them may be unreadable. */
   #erase(upload: UploadDeps): Promise<number | string> | number {
     const { pendingErasures, objects } = this.#deps.tier;
-    for (let from = this.#erasuresFrom, hasWrapped = from === 0; ; ) {
+    for (let from = this.#erasuresFrom, hasWrapped = from === 0; ;) {
       const sequence = pendingErasures.nextPresent(from);
       const object = sequence < 0 ? undefined : objectFrom(objects, sequence);
       if (object === undefined && hasWrapped) {

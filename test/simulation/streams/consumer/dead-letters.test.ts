@@ -60,7 +60,7 @@ async function play(cluster: StreamCluster): Promise<void> {
   for (const [round, way] of (["power", "stepdown", "power"] as const).entries()) {
     const leader = await left(orders.length - round * 3);
     const former = sent;
-    for (let given = 0; given < 3; ) {
+    for (let given = 0; given < 3;) {
       await client.pull("$JS.API.CONSUMER.MSG.NEXT.ORDERS.W", asked, ({ reply }) => {
         given += reply === "" ? 0 : 1;
         return reply === "" || given === 3;

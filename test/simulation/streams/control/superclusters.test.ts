@@ -63,7 +63,7 @@ async function publish(
   subject: string,
   body: string,
 ): Promise<void> {
-  for (let isStored = false; !isStored; ) {
+  for (let isStored = false; !isStored;) {
     const answer = await servers
       .client(at)
       .request(subject, body, `Nats-Msg-Id: ${body}\r\n`, 1000);

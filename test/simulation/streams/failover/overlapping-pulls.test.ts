@@ -92,7 +92,7 @@ class OverlapRun {
   /** There are fewer jobs than requested, so the requests overlap. */
   async work(millis: number, hasJobs = true): Promise<void> {
     const { random, time } = this.cluster.simulation;
-    for (const end = time.monotonicMillis() + millis; time.monotonicMillis() < end; ) {
+    for (const end = time.monotonicMillis() + millis; time.monotonicMillis() < end;) {
       random.pick(this.workers).pull();
       if (hasJobs && random.below(3) === 0) {
         this.cluster.client(this.publisher).publish("s.job", "job");

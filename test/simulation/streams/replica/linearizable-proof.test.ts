@@ -34,7 +34,7 @@ async function valuesAt(cluster: StreamCluster, at: number): Promise<readonly st
 async function valuesDuring(cluster: StreamCluster, at: number, millis: number) {
   const { time } = cluster.simulation;
   const values = new Set<string>();
-  for (const end = time.monotonicMillis() + millis; time.monotonicMillis() < end; ) {
+  for (const end = time.monotonicMillis() + millis; time.monotonicMillis() < end;) {
     for (const value of await valuesAt(cluster, at)) {
       values.add(value);
     }
@@ -190,7 +190,7 @@ function damageRemovals(cluster: StreamCluster, at: number): number {
   let count = 0;
   for (const [path, bytes] of filesOf(cluster, at, /streams\/S\/messages\/.*\.log$/)) {
     const view = new DataView(bytes.buffer);
-    for (let end = 128; end + 52 <= bytes.length && view.getUint32(end, true) > 0; ) {
+    for (let end = 128; end + 52 <= bytes.length && view.getUint32(end, true) > 0;) {
       const kind = bytes[end + 4];
       end += view.getUint32(end, true);
       if (kind === 2) {

@@ -22,7 +22,7 @@ export function damageRemovals(disk: SimulatedDisk): string {
     }
     using file = disk.openFile(path, "update");
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    for (let at = segmentHeaderBytes; at + 5 <= bytes.length && view.getUint32(at, true) > 0; ) {
+    for (let at = segmentHeaderBytes; at + 5 <= bytes.length && view.getUint32(at, true) > 0;) {
       const kind = view.getUint8(at + 4);
       at += view.getUint32(at, true);
       if (removalKinds.includes(kind) && at <= bytes.length) {

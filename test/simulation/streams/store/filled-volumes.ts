@@ -113,7 +113,7 @@ export class FilledVolumes {
     isDone = (acks: number): boolean => acks === 0,
   ): Promise<void> {
     const width = this.cluster.simulation.random.pick([2, 4, 8]);
-    for (let streak = 0; streak < 3; ) {
+    for (let streak = 0; streak < 3;) {
       streak = isDone(await this.burst(streams, width)) ? streak + 1 : 0;
       await this.cluster.pause(streak === 0 ? 0 : 1500);
     }

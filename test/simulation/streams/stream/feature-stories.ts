@@ -77,7 +77,7 @@ export class World {
 
   /** Consumes until no message arrives for a while. */
   async drain(stream: string, consumer: string, into: Set<string>): Promise<void> {
-    for (let quiet = 0; quiet < 8; ) {
+    for (let quiet = 0; quiet < 8;) {
       const bodies = await this.consume(stream, consumer);
       for (const body of bodies) {
         into.add(body);
@@ -260,7 +260,7 @@ function batches(): Story {
     name: "BATCHES",
     config: { subjects: ["batch"], allow_atomic: true },
     step: async (world) => {
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         next++;
         const client = world.cluster.client(world.at);
         const headers = (sequence: number): string =>

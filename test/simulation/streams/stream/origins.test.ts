@@ -55,7 +55,7 @@ test.each(seeds(2))(
           const body = `m${expected.length}`;
           const id = `Nats-Msg-Id: ${body}\r\n`;
           const at = random.pick(cluster.alive);
-          for (let isStored = false; !isStored; ) {
+          for (let isStored = false; !isStored;) {
             const answer = await cluster.client(at).request("o.a", body, id, 1000);
             isStored = /"seq":\s*[1-9]/.test(answer?.body ?? "");
             await cluster.pause(isStored ? 0 : 100);

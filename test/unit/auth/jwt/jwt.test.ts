@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount, createOperator, createUser } from "@nats-io/nkeys";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readAccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
 import { decodeJwt, decodeJwtOf, maxJwtBytes } from "../../../../src/auth/jwt/jwt.ts";
 import { readUserClaims } from "../../../../src/auth/jwt/user-claims.ts";
@@ -70,13 +70,13 @@ describe("a JWT", () => {
     );
   });
 
-  test("of arbitrary bytes is rejected without an exception", () => {
+  test("of arbitrary bytes is rejected without an exception", async () => {
     const part = fc.oneof(
       fc.string(),
       fc.json().map((text) => Buffer.from(text).toString("base64url")),
       fc.constantFrom(...good.split(".")),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part, { maxLength: 4 }), (parts) => {
         const text = parts.join(".");
         return text === good || refusalOf(text) !== null;
@@ -85,7 +85,7 @@ describe("a JWT", () => {
     );
   });
 
-  test("with arbitrary claims is validated without an exception", () => {
+  test("with arbitrary claims is validated without an exception", async () => {
     const names = fc.constantFrom(
       "imports",
       "exports",
@@ -124,7 +124,7 @@ describe("a JWT", () => {
     if (!decoded.ok) {
       throw new Error(decoded.refusal);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(nats, (claims) => {
         const given = typeof claims === "object" && claims !== null ? { ...claims } : {};
         const token = { ...decoded.value, nats: given };

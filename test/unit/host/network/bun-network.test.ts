@@ -120,7 +120,7 @@ describe("listening", () => {
     const listener = new BunNetwork().listen({ host: "127.0.0.1", port: 0 }, () => {
       inTurn.set(turn, (inTurn.get(turn) ?? 0) + 1);
       // Simulate one millisecond of work per response.
-      for (const end = performance.now() + 1; performance.now() < end; ) {}
+      for (const end = performance.now() + 1; performance.now() < end;) {}
       return {
         data: (chunk) => {
           heard.add(Buffer.from(chunk).toString());

@@ -52,7 +52,7 @@ test("frame payloads arrive intact, however frames and chunks are split", () => 
       }
     }
     const all = Buffer.concat(frames);
-    for (let at = 0; at < all.length; ) {
+    for (let at = 0; at < all.length;) {
       const size = 1 + below(below(2) === 0 ? 20 : 50_000);
       reader.take(new Uint8Array(all.subarray(at, at + size)));
       at += size;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { atOnce } from "../../../../src/base/gradual.ts";
 import { archiveHead, archiveMagic } from "../../../../src/formats/archive-head.ts";
 import type {
@@ -210,9 +210,9 @@ describe("a backup", () => {
     expect(new Set(restored.consumers[0]?.state.redelivered.keys())).toEqual(new Set(kept));
   });
 
-  test("keeps any text in subjects, headers and consumer names", () => {
+  test("keeps any text in subjects, headers and consumer names", async () => {
     const names = validText.filter((name) => text(name).length <= 255);
-    fc.assert(
+    await fc.assert(
       fc.property(anyText, anyText, names, (subject, id, name) => {
         const store = emptyStore();
         const headerBytes = headerBlock([["Nats-Msg-Id", id]]);

@@ -51,7 +51,7 @@ export class ManualCommitRig extends StreamRig {
 
   /** Commits all entries proposed so far, and any that they cause. */
   commit(): void {
-    for (let done = -1; done < this.entries.length; ) {
+    for (let done = -1; done < this.entries.length;) {
       this.committer.appendChanges();
       done = this.entries.length;
       this.committer.committed(done);

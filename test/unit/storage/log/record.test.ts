@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { copyBytes } from "../../../../src/base/bytes.ts";
 import { TextBytes } from "../../../../src/base/text-bytes.ts";
 import {
@@ -37,9 +37,9 @@ function written(subject: string, headers: string, body: string): Uint8Array {
 }
 
 describe("a record", () => {
-  test("can represent every number up to 2^53 - 1", () => {
+  test("can represent every number up to 2^53 - 1", async () => {
     const view = new DataView(new ArrayBuffer(8));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: Number.MAX_SAFE_INTEGER }), (value) => {
         writeUint64(view, 0, value);
         expect(readUint64(view, 0)).toBe(value);

@@ -1,7 +1,7 @@
 // Tests that receipts never report a stored publish as missing, and never name the wrong sequence.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Bytes } from "../../../../../src/base/text.ts";
 import { resolveRepeated } from "../../../../../src/jetstream/failover/publish-path.ts";
 import { receiptOf } from "../../../../../src/jetstream/failover/publishes/receipt-hashes.ts";
@@ -19,12 +19,12 @@ test("similar reply subjects have different receipts, unless only a gateway pref
   expect(hashOf("_GR_.abcdef.ghijkl._INBOX.a")).toBe(hashOf("_INBOX.a"));
 });
 
-test("a stored publish is found or unknown, and a recent one is always found", () => {
+test("a stored publish is found or unknown, and a recent one is always found", async () => {
   const step = fc.record({
     skipped: fc.constantFrom(0, 0, 0, 3, 100, maxReceipts / 2, maxReceipts),
     millis: fc.nat(3000),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const receipts = new Receipts();
       let [now, last] = [0, 0];
@@ -83,11 +83,11 @@ test("a follower covers only consecutive reports of the latest term", () => {
   expect(coveredAfter(3, 7, 8, 16)).toEqual([7, 8]);
 });
 
-test("no report makes a follower throw or exceed its limit", () => {
+test("no report makes a follower throw or exceed its limit", async () => {
   const values = fc.array(
     fc.oneof(fc.double(), fc.integer({ min: -3, max: 9 }), fc.maxSafeInteger()),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(values), (all) => {
       const reports = new ReceiptReports();
       for (const one of all) {

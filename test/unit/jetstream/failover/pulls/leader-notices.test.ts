@@ -1,7 +1,7 @@
 // Checks the header with which a former leader lists its unsent deliveries.
 
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Bytes } from "../../../../../src/base/text.ts";
 import {
   unsentMessages,
@@ -9,12 +9,12 @@ import {
 } from "../../../../../src/jetstream/failover/pulls/leader-notices.ts";
 import "../../../../support/property-seed.ts";
 
-test("unsent deliveries are read back, and only for the sender's term", () => {
+test("unsent deliveries are read back, and only for the sender's term", async () => {
   const delivery = fc.record(
     { sequence: fc.maxSafeNat(), deliveries: fc.nat() },
     { noNullPrototype: true },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.array(delivery, { maxLength: 400, size: "max" }), (term, unsent) => {
       const messages = unsentMessages(term, unsent);
       expect(messages.flatMap(({ headers }) => unsentOf(headers, term))).toEqual(unsent);
@@ -23,9 +23,9 @@ test("unsent deliveries are read back, and only for the sender's term", () => {
   );
 });
 
-test("any header value gives a limited list of whole numbers", () => {
+test("any header value gives a limited list of whole numbers", async () => {
   const piece = fc.constantFrom("1:2 ", "9".repeat(20), ":", " ", "-", "1e9", "0.5", "é");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 3000, size: "max" }), (pieces) => {
       const text = `NATS/1.0\r\nMidge-Leader-Term: 1\r\nMidge-Unsent-Deliveries: ${pieces.join("")}\r\n\r\n`;
       const numbers = unsentOf(utf8Bytes(text), 1).flatMap(Object.values);

@@ -157,7 +157,7 @@ test("reading a damaged entry never throws and never points outside the entry", 
     const bytes = random.isOne(4) ? damaged.subarray(0, random.below(whole.length)) : damaged;
     reader.open(bytes);
     for (let change = reader.next(); change !== null; change = reader.next()) {
-      for (const group = change.kind === "append" ? change.groups() : null; group?.next(); ) {
+      for (const group = change.kind === "append" ? change.groups() : null; group?.next();) {
         const { bodyStart, bodyLength } = group.select(group.count - 1);
         const { start, length } = group.subject;
         outside += Math.max(bodyStart + bodyLength, start + length) > bytes.length ? 1 : 0;

@@ -86,7 +86,7 @@ test("a run of messages keeps bodies of any length, and truncation is reported",
   }
   const found: [string, number, Uint8Array][] = [];
   const contents: number[] = [];
-  for (const group = read.groups(); group.next(); ) {
+  for (const group = read.groups(); group.next();) {
     contents.push(group.contentBytes);
     for (let index = 0; index < group.count; index++) {
       const { sequence, bodyBytes, bodyStart, bodyLength } = group.select(index);

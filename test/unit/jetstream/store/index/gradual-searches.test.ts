@@ -133,7 +133,7 @@ test.each([
   const stage = new Stage(storage, together);
   const running = Array.from({ length: together }, () => begin(stage));
   let pauses = 0;
-  for (let ended = 0; ended < 60; ) {
+  for (let ended = 0; ended < 60;) {
     const at = stage.random.below(together);
     const { work, expected } = running[at] as Running;
     const part = work.next();
@@ -336,7 +336,7 @@ test("a reader near the end of a stream does not follow the links of all earlier
   const backLink = spyOn(store as MemoryStore, "backLink");
   const filter = new SubjectFilter(["slow.*.x"]);
   const { search } = store;
-  for (let from = size * 0.9; from !== Infinity; ) {
+  for (let from = size * 0.9; from !== Infinity;) {
     from = (search.nextNearby(filter, from) || atOnce(search.seekNext(filter, from))) + 1;
   }
   expect(backLink.mock.calls.length).toBeLessThan(size / 200);

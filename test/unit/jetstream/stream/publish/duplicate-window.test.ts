@@ -79,14 +79,14 @@ test("a snapshot has the ids of its moment, while the window slides over several
   const window = new DuplicateWindow();
   let last = 0;
   const slide = (count: number): void => {
-    for (const end = last + count; last < end; ) {
+    for (const end = last + count; last < end;) {
       window.add(`m${++last}`, last, last);
       window.forgetBefore(last - 9999);
     }
   };
   slide(25_000);
   const loaded = new DuplicateWindow();
-  for (const ids = new IdList([bytesOf(window.snapshot(), () => slide(9000))]); !ids.isAtEnd; ) {
+  for (const ids = new IdList([bytesOf(window.snapshot(), () => slide(9000))]); !ids.isAtEnd;) {
     ids.moveTo(loaded);
   }
   const sequences = Array.from({ length: 10_000 }, (_, at) => 15_001 + at);

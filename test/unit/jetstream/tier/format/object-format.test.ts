@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { concatBytes, utf8Text } from "../../../../../src/base/bytes.ts";
 import { recordLayout } from "../../../../../src/base/delivery-batch.ts";
 import { utf8Length } from "../../../../../src/base/text.ts";
@@ -111,9 +111,9 @@ describe("the index of an object", () => {
     ).toEqual(totals);
   });
 
-  test("keeps any text in subjects", () => {
+  test("keeps any text in subjects", async () => {
     const view = new MessageView();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyText, { minLength: 1 }), (subjects) => {
         const samples = subjects.map((subject, at) => ({ ...plain(at + 1), subject }));
         const index = decoded(objectOf(samples, null).index);
