@@ -13,7 +13,7 @@ prepare() {
   mkdir "$work/tools" "$work/midge" && cd "$work/tools" || return
   git -C "$root" archive HEAD | tar -x -C "$work/midge"
   echo '{ "allowScripts": { "node": true, "pnpm": true, "bun": true } }' >package.json
-  npm install --prefer-offline node@24.24.0 npm10@npm:npm@10.9.11 npm11@npm:npm@11.19.1 npm12@npm:npm@12.2.3 pnpm@12.31.0 \
+  npm install --prefer-offline node@26.15.1 npm10@npm:npm@10.9.11 npm11@npm:npm@11.19.1 npm12@npm:npm@12.2.3 pnpm@12.31.0 \
     @yarnpkg/cli-dist@4.19.0 "$bun" &&
     cd "$work/midge" && git init -q && git add -A && git -c user.name=test -c user.email=test@example.com commit -qm sources &&
     npm pack --silent && mv midge-*.tgz "$work/midge.tgz"

@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: .ci/run
 
   platforms:
@@ -44,7 +44,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: echo "BUN=bun@$(node -p 'require("./package.json").dependencies.bun')" >>"$GITHUB_ENV"
       - run: npx -y "$BUN" run server --version
       - run: npx -y "$BUN" run test
@@ -70,7 +70,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: docker build --file deploy/Dockerfile --tag midge:latest .
       - run: docker build --file deploy/Dockerfile --target root --tag midge:latest-root .
       - name: Test both variants
@@ -91,10 +91,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/setup-go@v5
         with:
-          go-version: stable
+          go-version-file: bench/go.mod
           cache: false
       - name: Install nats-server and the nats CLI
         run: |

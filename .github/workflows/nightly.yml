@@ -38,7 +38,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - name: Run
         run: |
           bun() { npx -y "bun@$(jq -r .dependencies.bun package.json)" "$@"; }

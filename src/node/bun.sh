@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs `main` (the program) or `child` (the process of midge/node), as named by the first argument, with the remaining arguments.
 # Uses the Bun installed by the `bun` package, found the way Node.js resolves packages, or else the machine's Bun. This is a
-# shell script because Node.js cannot exec another program: with exec, signals, exit code and process ID are the server's own.
+# shell script because Node.js has only an experimental exec. With exec, signals, exit code and process ID are the server's own.
 
 start() {
   bun=$1

@@ -97,9 +97,7 @@ async function launch(kind, options) {
   await once(program, "spawn");
   const child = new Child(program);
   const stop = () => child.stop();
-  // Older versions of Node.js have neither this symbol nor `await using`.
-  const disposal = Symbol.asyncDispose === undefined ? {} : { [Symbol.asyncDispose]: stop };
-  return { child, started: { ...(await child.ask(request)), stop, ...disposal } };
+  return { child, started: { ...(await child.ask(request)), stop, [Symbol.asyncDispose]: stop } };
 }
 
 /** Described in types/node.d.cts. */
