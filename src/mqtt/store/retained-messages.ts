@@ -58,8 +58,12 @@ export interface RetainedDeps {
   warn(text: string): void;
 }
 
-/** Finds out whether a will still applies, or its client has connected again. */
-export type WillCheck = (onChecked: (isDue: boolean) => void) => void;
+export interface WillCheck {
+  /** The wall time up to which this server knows that the will applies. */
+  readonly knownMillis: number;
+  /** Finds out whether the will still applies, or its client has connected again. */
+  renew(onChecked: (isDue: boolean) => void): void;
+}
 
 interface Write {
   readonly message: Message;
@@ -191,7 +195,7 @@ export class RetainedMessages {
     const { check } = write;
     if (check !== undefined) {
       write.check = undefined;
-      check((isDue) => (isDue ? this.#repeat(write) : this.#finish(write, true)));
+      check.renew((isDue) => (isDue ? this.#repeat(write) : this.#finish(write, true)));
     } else if (write.hasLeaderTime || write.time === "") {
       onRejected("it was delayed, and a later one has been stored meanwhile");
       this.#finish(write, true);
@@ -335,7 +339,7 @@ function linesOf({ message, time, check }: Write, nowMillis: number): string {
     [header.lines, toBase64(message.lines)],
     [header.reply, message.reply],
     [header.expiry, message.expiresAtMillis === 0 ? "" : String(message.expiresAtMillis)],
-    [header.time, time],
+    [header.time, check === undefined ? time : String(check.knownMillis)],
     [header.will, check === undefined ? "" : "1"],
     ["Nats-TTL", seconds === null ? "" : String(Math.max(1, seconds))],
   ];

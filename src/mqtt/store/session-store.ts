@@ -352,7 +352,7 @@ export class SessionStore implements StateListener, Disposable {
       }
     };
     // The client may connect to another server while the retained copy is on its way.
-    const check: WillCheck = (onChecked) =>
+    const renew: WillCheck["renew"] = (onChecked) =>
       this.writer.submit({
         operation: null,
         onDone: () => onChecked(isPending ? isAssigned() : !hasMoved()),
@@ -361,7 +361,9 @@ export class SessionStore implements StateListener, Disposable {
       if (isPending) {
         this.#unconfirmed.add(client);
       }
-      onWill(will, onPublished, isShared ? check : undefined);
+      // A connection that this server has not read of yet began after its last applied entry.
+      const knownMillis = this.state.writers.get(server)?.atMillis ?? 0;
+      onWill(will, onPublished, isShared ? { knownMillis, renew } : undefined);
     };
     // The local connection may be one that the client has given up, because its CONNACK was late.
     if (!isShared || (isConnectedHere(client) && !hasMoved())) {

@@ -94,6 +94,28 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
     },
   );
 
+  test.each([0, 1, 2])(
+    "does not replace the retained message of a client that gave up waiting for distant server %d",
+    async (far) => {
+      const { world, retained, arrive } = await watched("a cluster");
+      const { network } = world.servers.simulation;
+      const near = (far + 1) % 3;
+      for (const at of world.fronts.filter((one) => one !== far)) {
+        network.link(ip(at), ip(far)).delayMillis = 200;
+      }
+      for (const millis of [150, 250, 350]) {
+        arrive(fields, near);
+        await world.run(3000);
+        new Wire(world.outside, far).send(hello("device", fields));
+        await world.run(millis);
+        const next = arrive(fields, near);
+        await world.run(3000);
+        expect([millis, await retained()]).toEqual([millis, "here"]);
+        next.send("\xe0\0");
+      }
+    },
+  );
+
   test("replaces a retained message that another client publishes while it is on its way", async () => {
     const { world, retained, arrive } = await watched("a cluster");
     const { network } = world.servers.simulation;
