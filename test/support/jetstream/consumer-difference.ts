@@ -12,11 +12,15 @@ import { stringOf, textDifference } from "./stream-difference.ts";
 /** Deliveries within this many milliseconds are recorded with one timestamp. */
 const grainMillis = 51;
 
-/** Describes the difference, or returns null if there is none. */
+/**
+ * Describes the difference, or returns null if there is none. Positions up to `removedUpTo` count
+ * as equal.
+ */
 export function consumerDifference(
   consumer: Consumer,
   replica: ConsumerReplica | undefined,
   clock: StateClock,
+  removedUpTo = 0,
 ): string | null {
   if (replica === undefined) {
     return `consumer ${consumer.name} is missing`;
@@ -28,7 +32,7 @@ export function consumerDifference(
   const isOnce = consumer.config.maxDeliver === 1;
   const found =
     textDifference("config", stringOf(consumer.config), stringOf(replica.config)) ??
-    textDifference("state", stateOf(mine), stateOf(its)) ??
+    textDifference("state", stateOf(mine, removedUpTo), stateOf(its, removedUpTo)) ??
     textDifference(
       "numbers",
       stringOf([pending, redelivered, ackPending]),
@@ -42,8 +46,10 @@ export function consumerDifference(
   return found && `consumer ${consumer.name}: ${found}`;
 }
 
-function stateOf(state: ConsumerBackup): string {
-  const { deliveredConsumer, deliveredStream, floorConsumer, floorStream } = state;
+function stateOf(state: ConsumerBackup, removedUpTo: number): string {
+  const { deliveredConsumer, floorConsumer } = state;
+  const deliveredStream = Math.max(state.deliveredStream, removedUpTo);
+  const floorStream = Math.max(state.floorStream, removedUpTo);
   const pending = state.pending.map((one) => `${one.sequence}/${one.consumerSequence}`);
   const again = [...state.redelivered].sort(([one], [other]) => one - other);
   return stringOf([

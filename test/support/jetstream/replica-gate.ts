@@ -136,21 +136,24 @@ class Follower {
 
   /** Describes how the replica differs from the stream, or returns null if they match. */
   #difference(stream: Stream): string | null {
-    let found = this.#now(stream);
+    // A purge that is applied again also moves a consumer past the messages that were removed
+    // after it, as the recovery of a consumer does.
+    const removedUpTo = stream.store.state.firstSequence - 1;
+    let found = this.#now(stream, 0);
     if (found === null) {
       this.#restart();
-      found = this.#now(stream);
+      found = this.#now(stream, removedUpTo);
       found = found && `after a restart: ${found}`;
     }
     for (let count = 0; count < rewinds && found === null; count++) {
       this.#rewind(count === 0 ? 0 : this.#below(this.#entries.length));
-      found = this.#now(stream);
+      found = this.#now(stream, removedUpTo);
       found = found && `after entries were applied again: ${found}`;
     }
     return found;
   }
 
-  #now(stream: Stream): string | null {
+  #now(stream: Stream, removedUpTo: number): string | null {
     let found = streamDifference(stream, this.#replica.stream, this.isReopened);
     for (const name of this.#replica.consumers.keys()) {
       found ??= this.consumers.has(name) ? null : `consumer ${name} is there no more`;
@@ -158,7 +161,7 @@ class Follower {
     for (const [name, consumer] of this.consumers) {
       const replica = this.#replica.consumers.get(name);
       if (this.consumerLog.has(name) || replica !== undefined) {
-        found ??= consumerDifference(consumer, replica, this.#replica.clock);
+        found ??= consumerDifference(consumer, replica, this.#replica.clock, removedUpTo);
       }
     }
     return found;
