@@ -119,12 +119,18 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
   test("replaces a retained message that another client publishes while it is on its way", async () => {
     const { world, retained, arrive } = await watched("a cluster");
     const { network } = world.servers.simulation;
-    const other = await world.connect("other", {}, 0);
-    network.link(ip(1), ip(0)).delayMillis = 200;
-    network.link(ip(1), ip(2)).delayMillis = 200;
-    const device = arrive(fields, 1);
+    const { cluster } = await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_rmsgs");
+    const leader = world.fronts.findIndex(
+      (at) => world.servers.at(at).name === (cluster as { leader: string }).leader,
+    );
+    const far = (leader + 1) % 3;
+    const other = await world.connect("other", {}, leader);
+    for (const near of world.fronts.filter((at) => at !== far)) {
+      network.link(ip(far), ip(near)).delayMillis = 200;
+    }
+    const device = arrive(fields, far);
     await world.run(3000);
-    const watcher = await world.connect("near", {}, 1);
+    const watcher = await world.connect("near", {}, far);
     await world.say(watcher, subscribe("state"));
     await world.run(1000);
     watcher.onPacket = () => {
