@@ -48,6 +48,9 @@ const header = {
   will: "Nmqtt-RWill",
 } as const;
 
+/** A busy topic, or a clock that is behind, could otherwise keep a will from being stored. */
+const maxWillRenewals = 3;
+
 export interface RetainedDeps {
   readonly streams: StreamClient;
   readonly clock: Clock;
@@ -74,8 +77,9 @@ interface Write {
   /** Whether `time` has been converted to the clock of the stream's leader. */
   hasLeaderTime: boolean;
   readonly isWill: boolean;
-  /** Is set for a will, until the stream has rejected it once. */
+  /** Is set for a will, until it is sent as an ordinary message. */
   check: WillCheck | undefined;
+  renewals: number;
   readonly callbacks: ((isStored: boolean) => void)[];
   /** The next write to the same subject. */
   successor: Write | null;
@@ -132,6 +136,7 @@ export class RetainedMessages {
       hasLeaderTime: false,
       isWill: check !== undefined,
       check,
+      renewals: 0,
       callbacks: [onDone],
       successor: null,
       isStored: null,
@@ -194,8 +199,17 @@ export class RetainedMessages {
     const { streams, clock, onRejected } = this.#deps;
     const { check } = write;
     if (check !== undefined) {
+      const knownMillis = Math.floor(clock.wallMillis());
       write.check = undefined;
-      check.renew((isDue) => (isDue ? this.#repeat(write) : this.#finish(write, true)));
+      write.renewals += 1;
+      check.renew((isDue) => {
+        if (isDue) {
+          write.check = write.renewals < maxWillRenewals ? { ...check, knownMillis } : undefined;
+          this.#repeat(write);
+        } else {
+          this.#finish(write, true);
+        }
+      });
     } else if (write.hasLeaderTime || write.time === "") {
       onRejected("it was delayed, and a later one has been stored meanwhile");
       this.#finish(write, true);

@@ -116,6 +116,31 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
     },
   );
 
+  test.each([0, 1, 2])(
+    "does not replace the next connection's retained message when distant server %d repeats it",
+    async (far) => {
+      const { world, retained, arrive } = await watched("a cluster");
+      const { network } = world.servers.simulation;
+      const near = (far + 1) % 3;
+      const other = await world.connect("other", {}, near);
+      for (const at of world.fronts.filter((one) => one !== far)) {
+        network.link(ip(at), ip(far)).delayMillis = 100;
+      }
+      for (const millis of [200, 300, 400]) {
+        const first = arrive(fields, far);
+        await world.run(2000);
+        first.drop();
+        await world.run(50);
+        other.send(publish("state", "else", { retain: true }));
+        await world.run(millis);
+        const next = arrive(fields, near);
+        await world.run(3000);
+        expect([millis, await retained()]).toEqual([millis, "here"]);
+        next.send("\xe0\0");
+      }
+    },
+  );
+
   test("replaces a retained message that another client publishes while it is on its way", async () => {
     const { world, retained, arrive } = await watched("a cluster");
     const { network } = world.servers.simulation;
