@@ -110,6 +110,8 @@ test("a steady publisher with 3 replicas keeps only a quorum busy", async () => 
   const cluster = clusterFor(3);
   await cluster.play(async () => {
     const leader = await createBucket(cluster, { num_replicas: 3 });
+    // The traffic that follows the start of the servers and the stream must not count.
+    await cluster.pause(5000);
     cluster.delayAll(0.2);
     const costs = count(cluster);
     const apply = spyOn(ReplicatedStream.prototype, "apply");
