@@ -34,6 +34,21 @@ async function watched(shape: "one server" | "a cluster") {
   return { world, seen, retained, arrive };
 }
 
+/** Delays what one server sends, and connects a client to the leader of the retained messages. */
+async function farFromLeader(world: MqttWorld, delayMillis: number) {
+  const { network } = world.servers.simulation;
+  const { cluster } = await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_rmsgs");
+  const leader = world.fronts.findIndex(
+    (at) => world.servers.at(at).name === (cluster as { leader: string }).leader,
+  );
+  const far = (leader + 1) % 3;
+  const other = await world.connect("other", {}, leader);
+  for (const near of world.fronts.filter((at) => at !== far)) {
+    network.link(ip(far), ip(near)).delayMillis = delayMillis;
+  }
+  return { far, other };
+}
+
 describe.each(sessions)("the will of a %s session", (_, fields) => {
   test("precedes the messages of the connection that takes over, on the same or another server", async () => {
     const { world, seen, retained, arrive } = await watched("a cluster");
@@ -143,16 +158,7 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
 
   test("replaces a retained message that another client publishes while it is on its way", async () => {
     const { world, retained, arrive } = await watched("a cluster");
-    const { network } = world.servers.simulation;
-    const { cluster } = await world.request(await world.nats(), "$JS.API.STREAM.INFO.$MQTT_rmsgs");
-    const leader = world.fronts.findIndex(
-      (at) => world.servers.at(at).name === (cluster as { leader: string }).leader,
-    );
-    const far = (leader + 1) % 3;
-    const other = await world.connect("other", {}, leader);
-    for (const near of world.fronts.filter((at) => at !== far)) {
-      network.link(ip(far), ip(near)).delayMillis = 200;
-    }
+    const { far, other } = await farFromLeader(world, 200);
     const device = arrive(fields, far);
     await world.run(3000);
     const watcher = await world.connect("near", {}, far);
@@ -165,6 +171,20 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
     device.drop();
     await world.run(3000);
     expect([watcher.take().at(-1)?.slice(-4), await retained()]).toEqual(["here", "gone"]);
+  });
+
+  test("is not repeated for as long as another client keeps its topic busy", async () => {
+    const { world, retained, arrive } = await watched("a cluster");
+    const { far, other } = await farFromLeader(world, 100);
+    const device = arrive(fields, far);
+    await world.run(3000);
+    device.drop();
+    for (let count = 0; count < 100; count++) {
+      other.send(publish("state", "else", { retain: true }));
+      await world.run(50);
+    }
+    await world.run(3000);
+    expect(await retained()).toBe("else");
   });
 
   test("is published once by the other servers when its server loses power", async () => {
