@@ -342,7 +342,9 @@ test("a server leaves the manifest to a copy that started at the same time and w
     const before = new Map(bucket.objects);
     cluster.start(0);
     await cluster.pause(2000);
-    const ofOther = [...bucket.objects].filter(([key]) => !before.has(key));
+    const ofOther = [...bucket.objects].filter(
+      ([key]) => !before.has(key) && !key.endsWith("/claim"),
+    );
     putBack();
     const replace = (removed: readonly string[], added: Iterable<[string, Uint8Array]>): void => {
       for (const key of removed) {

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { copyDirectory } from "./store-copy.ts";
-import { numbers, TierWorld } from "./tier-world.ts";
+import { inquiryMillis, numbers, TierWorld } from "./tier-world.ts";
 
 const stepMillis = 20;
 
@@ -19,17 +19,38 @@ async function uploaded(servers: number): Promise<TierWorld> {
 }
 
 /** The copy has its own network and the same bucket. The original runs whenever the copy does. */
-function startCopy(original: TierWorld): TierWorld {
-  const { alive } = original.cluster;
-  const copy = TierWorld.of(alive.length, 2);
+function startCopy(original: TierWorld, servers = original.cluster.alive): TierWorld {
+  const copy = TierWorld.of(servers.length, 2);
   Object.assign(copy.bucket, { objects: original.bucket.objects });
   copy.published = original.published;
-  for (const at of alive) {
+  for (const at of servers) {
     copyDirectory(original, at, copy)();
     copy.cluster.start(at);
   }
   const { time } = original.cluster.simulation;
   copy.cluster.simulation.time.every(stepMillis, () => time.advance(stepMillis));
+  return copy;
+}
+
+/** Stops the servers, and starts them again `lateMillis` after their copies. */
+async function startTogether(
+  original: TierWorld,
+  ending: "stop" | "losePower",
+  lateMillis: number,
+): Promise<TierWorld> {
+  const { alive } = original.cluster;
+  await original.cluster.play(async () => {
+    await Promise.all(alive.map((at) => original.cluster[ending](at)));
+  });
+  const copy = startCopy(original, alive);
+  // Each request takes longer than a step, so that those of the two sides interleave.
+  for (const { bucket } of [original, copy]) {
+    bucket.latencyMillis = 3 * stepMillis;
+  }
+  await copy.cluster.play(() => copy.cluster.pause(lateMillis));
+  for (const at of alive) {
+    original.cluster.start(at);
+  }
   return copy;
 }
 
@@ -63,6 +84,24 @@ describe.each([1, 3])("with %i servers", (servers) => {
     },
   );
 
+  describe.each(["stop", "losePower"] as const)("after %s", (ending) => {
+    test.each([0, 40, 100, 3000])(
+      "a stream that is deleted on a copy stays whole in an original that started %i ms later",
+      async (lateMillis) => {
+        const original = await uploaded(servers);
+        const objects = original.objectKeys;
+        const copy = await startTogether(original, ending, lateMillis);
+        await copy.cluster.play(async () => {
+          await copy.cluster.pause(2.5 * inquiryMillis);
+          await copy.api("STREAM.DELETE.S");
+          await copy.cluster.pause(60_000);
+        });
+        expect(original.objectKeys).toEqual(objects);
+        await original.cluster.play(() => original.expectMessages(numbers(1, 5)));
+      },
+    );
+  });
+
   test("a copy that erases and purges messages forks, and uploads its own", async () => {
     const original = await uploaded(servers);
     const copy = startCopy(original);
@@ -90,6 +129,19 @@ describe.each([1, 3])("with %i servers", (servers) => {
       await world.api("STREAM.DELETE.S");
       await world.until("the bucket is empty", () => world.bucket.objects.size === 0);
     });
+  });
+
+  test("a crash during an inquiry does not make the stream fork", async () => {
+    const world = await uploaded(servers);
+    const owner = ownerOf(world);
+    await world.cluster.play(async () => {
+      await world.restartAll();
+      await world.cluster.pause(inquiryMillis / 2);
+      await world.restartAll();
+      await world.publish(5);
+      await world.untilRemote(servers);
+    });
+    expect(ownerOf(world)).toBe(owner);
   });
 });
 

@@ -130,10 +130,10 @@ export class ArchiveKeeper implements Disposable {
   readonly #retry = new Timer();
   readonly #firstLastSequence: number;
   /**
-   * Ends the names of this keeper's objects. Servers that start from copies of one store directory
-   * have the same owner and epoch.
+   * Ends the names of this keeper's objects, and identifies its inquiry. Servers that start from
+   * copies of one store directory have the same owner and epoch.
    */
-  readonly #nameSuffix: string;
+  readonly #uploaderId: string;
   #writer: ManifestWriter | null = null;
   #written: Written | null = null;
   /** The newest state whose messages are all uploaded. Null until one is known. */
@@ -170,7 +170,7 @@ export class ArchiveKeeper implements Disposable {
   #isSweepDue = true;
   /** The listing of the sweep in progress. `result` is the reason if it has failed. */
   #listing: { result: ArchiveListing | string | null } | null = null;
-  /** Objects to inquiries about this owner, after the takeover. */
+  /** Objects to inquiries about this owner, from the start of the takeover. */
   #watch: Disposable | null = null;
   /**
    * Set by a sweep, and by a root whose write has failed: that root may exist, and must be
@@ -186,7 +186,7 @@ export class ArchiveKeeper implements Disposable {
     this.#sweeper = new ArchiveSweeper(this.#requests, deps.archive);
     this.#ledger = new ObjectLedger(deps.tier);
     this.#firstLastSequence = deps.store.state.lastSequence;
-    this.#nameSuffix = `-${deps.tieredStorage.newId()}`;
+    this.#uploaderId = deps.tieredStorage.newId();
     this.#runOffsetMillis = -deps.clock.monotonicMillis();
     if (deps.archive.epoch === 1 && deps.tier.uploadedSequence === 0) {
       this.#state = this.#capture(0, noBytes);
@@ -256,7 +256,7 @@ export class ArchiveKeeper implements Disposable {
   uploading(firstSequence: number, attempt: number): string {
     const { owner, epoch } = this.#deps.archive;
     assert(this.#ledger.uploading === null, "an uploader writes one object at a time");
-    this.#ledger.uploading = `${owner}-${epoch}-${firstSequence}-${attempt}${this.#nameSuffix}`;
+    this.#ledger.uploading = `${owner}-${epoch}-${firstSequence}-${attempt}-${this.#uploaderId}`;
     return this.#ledger.uploading;
   }
 
@@ -591,9 +591,13 @@ export class ArchiveKeeper implements Disposable {
     const deps = this.#takeoverDeps;
     let former = await readFormerManifest(deps);
     const { inquiries } = tieredStorage;
+    // Of two servers that ask at the same time, each must get the other's objection.
+    if (!this.#isDisposed) {
+      this.#watch ??= inquiries.watch(this.#deps.timers, archive.owner, (id) => this.#object(id));
+    }
     const isExclusive = former.kind === "none" || inquiries.exclusiveOwners.has(archive.owner);
     if (former.kind !== "ahead" && !isExclusive) {
-      if (await hasOtherUploader(tieredStorage, this.#requests, archive)) {
+      if (await hasOtherUploader(tieredStorage, this.#requests, archive, this.#uploaderId)) {
         throw this.#diverged("another server may be using its copy in the bucket");
       }
       // An uploader that has begun meanwhile could not object yet.
@@ -624,15 +628,15 @@ export class ArchiveKeeper implements Disposable {
       this.#state ??= former.state;
     }
     inquiries.exclusiveOwners.add(archive.owner);
-    if (!this.#isDisposed) {
-      this.#watch = inquiries.watch(this.#deps.timers, archive.owner, (id) => this.#object(id));
-    }
     onTakenOver();
     return new ManifestWriter(this.#requests, archive, deps.sealer);
   }
 
   /** A leader that is cut off from its cluster must not object to its own successor. */
   async #object(id: string): Promise<boolean> {
+    if (id === this.#uploaderId) {
+      return true;
+    }
     const { archive, confirmLeadership } = this.#deps;
     const write = (): Promise<void> => writeObjection(this.#requests, archive, id);
     return (await confirmLeadership()) && (await write().catch(() => false)) !== false;
@@ -665,7 +669,8 @@ export class ArchiveKeeper implements Disposable {
       } else if (uploader !== null) {
         // This owner's other objects belong to a newer leader, or to a server that runs on a copy
         // of the store directory.
-        if (isEarlier || uploader.owner !== archive.owner || name.endsWith(this.#nameSuffix)) {
+        const isOwn = name.endsWith(`-${this.#uploaderId}`);
+        if (isEarlier || uploader.owner !== archive.owner || isOwn) {
           ledger.suspects.add(name);
         }
       }

@@ -1,6 +1,6 @@
 // Finds out whether another server uploads as the same owner. A copy of a store directory looks
 // like the original after a crash, so a server asks before it first changes an owner's files, and a
-// running uploader objects. An uploader that stops leaves a note, which spares the next one the
+// running uploader objects. An uploader that stops leaves a note, which spares one successor the
 // wait.
 
 import { equalBytes } from "../../../base/bytes.ts";
@@ -15,6 +15,10 @@ const maxNoteBytes = 4096;
 
 function noteKey(at: ManifestLocation): string {
   return `${ownerPrefix(at)}stopped`;
+}
+
+function claimKey(at: ManifestLocation): string {
+  return `${ownerPrefix(at)}claim`;
 }
 
 function objectionKey(at: ManifestLocation, id: string): string {
@@ -39,17 +43,21 @@ export function writeObjection(
   return requests.put(objectionKey(at, id), utf8Bytes(`${id}\n`));
 }
 
-/** Also true if the bucket does not let this server ask. Rejects with BucketError. */
+/**
+ * Also true if the bucket does not let this server ask. A caller that is about to upload passes its
+ * `uploaderId`, which becomes the inquiry's ID. Rejects with BucketError.
+ */
 export async function hasOtherUploader(
   storage: TieredStorage,
   requests: BucketRequests,
   at: ManifestLocation,
+  uploaderId: string | null = null,
 ): Promise<boolean> {
   const { inquiries } = storage;
-  if (inquiries.exclusiveOwners.has(at.owner) || !(await mayBeInUse(requests, at))) {
+  if (inquiries.exclusiveOwners.has(at.owner) || !(await mayBeInUse(requests, at, uploaderId))) {
     return false;
   }
-  const id = storage.newId();
+  const id = uploaderId ?? storage.newId();
   const failure = await requests.until<ObjectFailure | null>((timers, onEnded) =>
     inquiries.ask(timers, at.owner, id, onEnded),
   );
@@ -68,16 +76,52 @@ export async function hasOtherUploader(
   return hasObjection;
 }
 
-async function mayBeInUse(requests: BucketRequests, at: ManifestLocation): Promise<boolean> {
+async function mayBeInUse(
+  requests: BucketRequests,
+  at: ManifestLocation,
+  uploaderId: string | null,
+): Promise<boolean> {
   const rootKey = await currentRootKey(requests, at);
   if (rootKey === null) {
     return requests.exists(markerKey(at));
   }
+  const note = noteOf(at, rootKey);
+  if (!(await hasContent(requests, noteKey(at), note))) {
+    return true;
+  }
+  return uploaderId !== null && !(await takeNote(requests, at, note, uploaderId));
+}
+
+/**
+ * Returns true for at most one of the uploaders that find the same note, without a conditional
+ * write. This is Lamport's splitter: a rival either replaces the claim before it is read again, or
+ * finds the note taken.
+ */
+async function takeNote(
+  requests: BucketRequests,
+  at: ManifestLocation,
+  note: Uint8Array,
+  uploaderId: string,
+): Promise<boolean> {
+  const claim = utf8Bytes(`${uploaderId}\n`);
+  await requests.put(claimKey(at), claim);
+  if (!(await hasContent(requests, noteKey(at), note))) {
+    return false;
+  }
+  await requests.put(noteKey(at), claim);
+  return hasContent(requests, claimKey(at), claim);
+}
+
+async function hasContent(
+  requests: BucketRequests,
+  key: string,
+  content: Uint8Array,
+): Promise<boolean> {
   try {
-    return !equalBytes(await requests.get(noteKey(at), maxNoteBytes), noteOf(at, rootKey));
+    return equalBytes(await requests.get(key, maxNoteBytes), content);
   } catch (failure) {
     if (failure instanceof BucketError && failure.code === "missing") {
-      return true;
+      return false;
     }
     throw failure;
   }
