@@ -20,7 +20,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
-import { mqttLogStream } from "../../subjects/reserved.ts";
+import { mqttLogStream, mqttRetainedStream } from "../../subjects/reserved.ts";
 import type { LinkMessage } from "../../wasm/fabric-links.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { LinkTiming } from "../link-session.ts";
@@ -203,11 +203,17 @@ export class AcceptedLeafnode extends LeafnodeSession {
 
   /**
    * A leaf node that keeps its MQTT sessions in the hub's JetStream needs the copies of all
-   * messages. If it may read their stream, it gets nothing more by them.
+   * messages. They include the replies to other servers' reads of both MQTT streams, so it must be
+   * permitted to read both.
    */
   protected override beforeInterest(account: Account, subject: string): void {
     const outgoing = this.#withMqttCopies;
-    if (outgoing !== null && ofMqttStorage.test(subject) && this.mayRead(account, mqttLogStream)) {
+    if (
+      outgoing !== null &&
+      ofMqttStorage.test(subject) &&
+      this.mayRead(account, mqttLogStream) &&
+      this.mayRead(account, mqttRetainedStream)
+    ) {
       this.#withMqttCopies = null;
       this.changePermissions(account, { ...this.permissions, outgoing });
     }

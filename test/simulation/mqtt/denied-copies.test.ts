@@ -105,10 +105,13 @@ describe("a leaf node without JetStream, whose hub user has a deny list,", () =>
     expect((await overheard(world, world.servers.client(1), 0, "device")).private).toEqual([]);
   });
 
-  test("gets no copy by asking for it, unless it may read the log's stream", async () => {
-    const world = await hubAndLeaf({ subscribe, publish: { deny: "$JS.hub.API.>" } }, "");
-    const watcher = world.servers.client(1);
-    watcher.subscribe("$MQTT.reply.id.*", () => undefined);
-    expect((await overheard(world, watcher, 0, "device")).private).toEqual([]);
-  });
+  test.each(["$JS.hub.API.>", "$JS.hub.API.*.*.$MQTT_log", "$JS.hub.API.*.*.$MQTT_rmsgs"])(
+    "gets no copy by asking for it if it may not publish to %s",
+    async (deny) => {
+      const world = await hubAndLeaf({ subscribe, publish: { deny } }, "");
+      const watcher = world.servers.client(1);
+      watcher.subscribe("$MQTT.reply.id.*", () => undefined);
+      expect((await overheard(world, watcher, 0, "device")).private).toEqual([]);
+    },
+  );
 });
