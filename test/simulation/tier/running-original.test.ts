@@ -32,6 +32,13 @@ function startCopy(original: TierWorld, servers = original.cluster.alive): TierW
   return copy;
 }
 
+/** Each request then takes longer than a step, so that those of the two sides interleave. */
+function slowDown(...worlds: TierWorld[]): void {
+  for (const { bucket } of worlds) {
+    bucket.latencyMillis = 3 * stepMillis;
+  }
+}
+
 /** Stops the servers, and starts them again `lateMillis` after their copies. */
 async function startTogether(
   original: TierWorld,
@@ -43,10 +50,7 @@ async function startTogether(
     await Promise.all(alive.map((at) => original.cluster[ending](at)));
   });
   const copy = startCopy(original, alive);
-  // Each request takes longer than a step, so that those of the two sides interleave.
-  for (const { bucket } of [original, copy]) {
-    bucket.latencyMillis = 3 * stepMillis;
-  }
+  slowDown(original, copy);
   await copy.cluster.play(() => copy.cluster.pause(lateMillis));
   for (const at of alive) {
     original.cluster.start(at);
@@ -162,6 +166,39 @@ test.each([
   });
   const writes = world.bucket.requests.filter(({ method }) => method === "put");
   expect(writes.filter(({ key }) => key.endsWith("inquiries"))).toEqual([]);
+});
+
+test("an original that restarts at the end of a copy's inquiry does not share its owner", async () => {
+  for (let downMillis = inquiryMillis - 300; downMillis <= inquiryMillis + 400; downMillis += 100) {
+    const original = await uploaded(1);
+    const copy = startCopy(original);
+    slowDown(original, copy);
+    await copy.cluster.play(async () => {
+      while (!copy.bucket.requests.some(({ key }) => key.endsWith("/stopped"))) {
+        await copy.cluster.pause(10);
+      }
+      void original.cluster.stop(0);
+      await copy.cluster.pause(downMillis);
+      original.cluster.start(0);
+      await copy.cluster.pause(2.5 * inquiryMillis);
+    });
+    expect(ownerOf(copy)).not.toBe(ownerOf(original));
+  }
+});
+
+test("uploads resume after a restart although the bucket refuses to replace files", async () => {
+  const world = await uploaded(1);
+  const { bucket, cluster } = world;
+  const owner = ownerOf(world);
+  bucket.onRequest = ({ method, key }) =>
+    (method === "put" || method === "delete") && bucket.objects.has(key) ? "denied" : null;
+  await cluster.play(async () => {
+    await cluster.stop(0);
+    cluster.start(0);
+    await world.publish(5);
+    await world.untilRemote(1);
+  });
+  expect(ownerOf(world)).toBe(owner);
 });
 
 test("a leader that is cut off from its cluster does not make its successor fork", async () => {

@@ -53,11 +53,36 @@ export async function hasOtherUploader(
   at: ManifestLocation,
   uploaderId: string | null = null,
 ): Promise<boolean> {
-  const { inquiries } = storage;
-  if (inquiries.exclusiveOwners.has(at.owner) || !(await mayBeInUse(requests, at, uploaderId))) {
+  if (storage.inquiries.exclusiveOwners.has(at.owner)) {
     return false;
   }
-  const id = uploaderId ?? storage.newId();
+  for (;;) {
+    const rootKey = await currentRootKey(requests, at);
+    if (rootKey === null && !(await requests.exists(markerKey(at)))) {
+      return false;
+    }
+    const note = await readOrEmpty(requests, noteKey(at));
+    const hasStopped = rootKey !== null && equalBytes(note, noteOf(at, rootKey));
+    if (hasStopped && (uploaderId === null || (await takeNote(requests, at, note, uploaderId)))) {
+      return false;
+    }
+    if (await inquire(storage, requests, at, uploaderId ?? storage.newId())) {
+      return true;
+    }
+    // If an uploader has stopped meanwhile, its successor may have started without asking.
+    if (equalBytes(await readOrEmpty(requests, noteKey(at)), note)) {
+      return false;
+    }
+  }
+}
+
+/** Resolves to whether the inquiry got an objection. */
+async function inquire(
+  { inquiries }: TieredStorage,
+  requests: BucketRequests,
+  at: ManifestLocation,
+  id: string,
+): Promise<boolean> {
   const failure = await requests.until<ObjectFailure | null>((timers, onEnded) =>
     inquiries.ask(timers, at.owner, id, onEnded),
   );
@@ -76,22 +101,6 @@ export async function hasOtherUploader(
   return hasObjection;
 }
 
-async function mayBeInUse(
-  requests: BucketRequests,
-  at: ManifestLocation,
-  uploaderId: string | null,
-): Promise<boolean> {
-  const rootKey = await currentRootKey(requests, at);
-  if (rootKey === null) {
-    return requests.exists(markerKey(at));
-  }
-  const note = noteOf(at, rootKey);
-  if (!(await hasContent(requests, noteKey(at), note))) {
-    return true;
-  }
-  return uploaderId !== null && !(await takeNote(requests, at, note, uploaderId));
-}
-
 /**
  * Returns true for at most one of the uploaders that find the same note, without a conditional
  * write. This is Lamport's splitter: a rival either replaces the claim before it is read again, or
@@ -104,24 +113,29 @@ async function takeNote(
   uploaderId: string,
 ): Promise<boolean> {
   const claim = utf8Bytes(`${uploaderId}\n`);
-  await requests.put(claimKey(at), claim);
-  if (!(await hasContent(requests, noteKey(at), note))) {
-    return false;
+  try {
+    await requests.put(claimKey(at), claim);
+    if (!equalBytes(await readOrEmpty(requests, noteKey(at)), note)) {
+      return false;
+    }
+    await requests.put(noteKey(at), claim);
+  } catch (failure) {
+    // A bucket that refuses to replace a file also refuses the deletions that the claim guards
+    // against.
+    if (failure instanceof BucketError && failure.code === "rejected") {
+      return true;
+    }
+    throw failure;
   }
-  await requests.put(noteKey(at), claim);
-  return hasContent(requests, claimKey(at), claim);
+  return equalBytes(await readOrEmpty(requests, claimKey(at)), claim);
 }
 
-async function hasContent(
-  requests: BucketRequests,
-  key: string,
-  content: Uint8Array,
-): Promise<boolean> {
+async function readOrEmpty(requests: BucketRequests, key: string): Promise<Uint8Array> {
   try {
-    return equalBytes(await requests.get(key, maxNoteBytes), content);
+    return await requests.get(key, maxNoteBytes);
   } catch (failure) {
     if (failure instanceof BucketError && failure.code === "missing") {
-      return false;
+      return new Uint8Array();
     }
     throw failure;
   }
