@@ -186,6 +186,24 @@ test("an original that restarts at the end of a copy's inquiry does not share it
   }
 });
 
+test("a copy that may not write at first does not take the original's place", async () => {
+  const original = await uploaded(1);
+  const [objects, owner] = [original.objectKeys, ownerOf(original)];
+  await original.cluster.play(() => original.cluster.stop(0));
+  const copy = startCopy(original, [0]);
+  copy.bucket.onRequest = ({ method }) =>
+    method === "put" || method === "delete" ? "denied" : null;
+  await copy.cluster.play(async () => {
+    await copy.cluster.pause(3000);
+    original.cluster.start(0);
+    await copy.cluster.pause(2 * inquiryMillis);
+    copy.bucket.onRequest = () => null;
+    await copy.api("STREAM.DELETE.S");
+    await copy.cluster.pause(60_000);
+  });
+  expect([original.objectKeys, ownerOf(original)]).toEqual([objects, owner]);
+});
+
 test("uploads resume after a restart although the bucket refuses to replace files", async () => {
   const world = await uploaded(1);
   const { bucket, cluster } = world;

@@ -121,8 +121,9 @@ async function takeNote(
     await requests.put(noteKey(at), claim);
   } catch (failure) {
     // A bucket that refuses to replace a file also refuses the deletions that the claim guards
-    // against.
+    // against. A server that may not even create a file could be given all rights later.
     if (failure instanceof BucketError && failure.code === "rejected") {
+      await requests.put(`${claimKey(at)}-${uploaderId}`, claim);
       return true;
     }
     throw failure;
