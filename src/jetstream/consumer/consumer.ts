@@ -721,6 +721,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const from = goesBack(core) ? core.ledger.nextInStream : core.cursor.next;
     core.cursor.moveTo(from, core.cursor.resume);
     this.#order?.onRefiltered();
+    this.#passedJobs?.onRefiltered();
     releaseFrom(core, core.ledger.floorStream + 1, former);
   }
 }

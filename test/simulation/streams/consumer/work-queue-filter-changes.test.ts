@@ -89,6 +89,28 @@ describe.each([1, 3])("a work queue with %d replicas", (replicas) => {
     });
   });
 
+  test.each([1, 1500])(
+    "%i passed jobs of a subject that is removed again do not count as pending",
+    async (jobs) => {
+      const queue = new Queue(replicas);
+      await queue.play(async () => {
+        await queue.ask(create, worker("a"));
+        await queue.publish(`c${"b".repeat(jobs)}ca`);
+        await queue.work(1);
+        await queue.ask(create, worker("abc"));
+        await queue.ask(create, worker("ac"));
+        await queue.cluster.pause(100);
+        const pending = async (): Promise<number> =>
+          JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.W")).num_pending;
+        expect(await pending()).toBe(2);
+        await queue.restart("kill");
+        expect([await pending(), await queue.work(2)]).toEqual([2, "cc"]);
+        await queue.ask(create, worker("abc"));
+        expect(await pending()).toBe(jobs);
+      });
+    },
+  );
+
   test("a worker gets thousands of passed jobs in order, within max_ack_pending", async () => {
     const queue = new Queue(replicas);
     await queue.play(async () => {
