@@ -73,8 +73,9 @@ async function conversation(from: NatsConnection, to: NatsConnection): Promise<r
   to.subscribe("news", { callback, queue: "crew" });
   await to.flush();
   const all = [await tracesOf([from, to], "news", traced)];
-  const before = got.length;
-  expect(before).toBeGreaterThan(1);
+  // The trace can arrive before the subscriber has read the message.
+  await to.flush();
+  expect(got.length).toBeGreaterThan(1);
   all.push(await tracesOf([from, to], "news", { ...traced, "Nats-Trace-Only": "true" }));
   all.push(await tracesOf([from, to], "news", { ...traced, "Nats-Trace-Hop": "mine" }));
   all.push(await tracesOf([from, to], "news", { traceparent: "00-a-b-01" }));
