@@ -46,9 +46,7 @@ async function thinLine(port: number, isThinTowards: boolean): Promise<ThinLine>
   const sockets = new Set<Socket>();
   const carry = (from: Socket, to: Socket, isThin: boolean): void => {
     sockets.add(from);
-    // The last chunk is written a microtask after its event, which can be after the end's event.
-    from.on("error", () => to.destroy()).on("end", () => setImmediate(() => to.end()));
-    from.on("data", async (chunk) => {
+    const pass = async (chunk: Buffer): Promise<void> => {
       if (isThin) {
         from.pause();
         carriedBytes += chunk.length;
@@ -58,7 +56,13 @@ async function thinLine(port: number, isThinTowards: boolean): Promise<ThinLine>
         setTimeout(() => from.resume(), chunk.length / bytesPerMilli);
       }
       to.write(chunk);
+    };
+    let passed = Promise.resolve();
+    from.on("data", (chunk: Buffer) => {
+      passed = pass(chunk);
     });
+    // A paused socket still reports its end, which must not overtake a chunk that is held back.
+    from.on("error", () => to.destroy()).on("end", () => passed.then(() => to.end()));
   };
   const server = createServer({ allowHalfOpen: true }, (near) => {
     const far = connect({ host: "127.0.0.1", port, allowHalfOpen: true });
