@@ -18,12 +18,11 @@ export interface LaterRemovalsDeps {
   readonly store: MessageStore;
   readonly timers: Timers;
   readonly apply: (entry: StreamEntry) => void;
-  /** Enforces the limits, if this server leads the stream. */
+  /** Whether this server leads the stream and has started it. The next two calls require that. */
+  readonly isRunning: () => boolean;
+  /** Enforces the limits. */
   readonly enforce: () => void;
-  /**
-   * Removes the messages from this sequence on that no consumer needs, if this server leads the
-   * stream.
-   */
+  /** Removes the messages from this sequence on that no consumer needs. */
   readonly removeUnneeded: (from: number) => void;
 }
 
@@ -64,6 +63,18 @@ export class LaterRemovals implements Disposable {
     this.#retry.retry(this.#deps.timers, () => this.#run());
   }
 
+  /** Call this when the stream starts. Its recovery may have failed to read unneeded messages. */
+  resumeUnneeded(): void {
+    if (this.#unneededFrom > 0) {
+      this.retry();
+    }
+  }
+
+  /** Call this when the stream stops. It may start again without a consumer that needs them. */
+  cancelUnneeded(): void {
+    this.#unneededFrom = 0;
+  }
+
   [Symbol.dispose](): void {
     this.#retry.stop();
   }
@@ -77,9 +88,11 @@ export class LaterRemovals implements Disposable {
     for (const entry of unfinished) {
       this.#deps.apply(entry);
     }
-    this.#deps.enforce();
+    if (this.#deps.isRunning()) {
+      this.#deps.enforce();
+    }
     const from = this.#unneededFrom;
-    if (from > 0) {
+    if (from > 0 && this.#deps.isRunning()) {
       this.#unneededFrom = 0;
       this.#deps.removeUnneeded(from);
     }

@@ -296,16 +296,9 @@ export class Stream implements StreamCore {
       store: this.store,
       timers: this.timers,
       apply: (entry) => this.#applyOrHalt(entry),
-      enforce: () => {
-        if (this.#isRunning) {
-          this.#limits.enforce();
-        }
-      },
-      removeUnneeded: (from) => {
-        if (this.#isRunning) {
-          this.reconcile(from);
-        }
-      },
+      isRunning: () => this.#isRunning,
+      enforce: () => this.#limits.enforce(),
+      removeUnneeded: (from) => this.reconcile(from),
     });
   }
 
@@ -378,6 +371,7 @@ export class Stream implements StreamCore {
     }
     this.#unfinishedRollups = [];
     this.#limits.enforceAll();
+    this.#later.resumeUnneeded();
     this.#subscribe();
     this.batches.start();
     this.#openSchedules();
@@ -395,6 +389,7 @@ export class Stream implements StreamCore {
       this.#retention.loading.finish();
     }
     this.#retention.cancelRemovals();
+    this.#later.cancelUnneeded();
     if (!this.#isRunning) {
       return;
     }

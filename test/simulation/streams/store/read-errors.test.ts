@@ -273,3 +273,56 @@ test("a stream keeps its messages if it cannot be opened again while it is scale
     expect(messages.map(({ body }) => body)).toEqual(["one", "two"]);
   });
 });
+
+test.each([
+  ["before", false],
+  ["after", true],
+])(
+  "an acknowledged message that recovery could not read is removed if the disk recovers %s the stream starts",
+  async (_, outlastsStart) => {
+    const cluster = new StreamCluster(2);
+    await cluster.play(async () => {
+      await createStream(cluster, "S", { num_replicas: 1, retention: "interest" });
+      const [owner = 0] = localReplicas(cluster, "S").keys();
+      const client = cluster.client(owner);
+      const count = (): number | undefined =>
+        localReplicas(cluster, "S").get(owner)?.store.state.messages;
+      for (const name of ["a", "b"]) {
+        const config = { durable_name: name, ack_policy: "explicit", filter_subject: "s" };
+        const request = { stream_name: "S", config };
+        await cluster.ask(client, `$JS.API.CONSUMER.CREATE.S.${name}`, request, succeeded);
+      }
+      await publish(cluster, owner, "S", ["acknowledged", "pending"]);
+      const acks: string[] = [];
+      client.subscribe("jobs", ({ reply }) => acks.push(reply));
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.a", "1", "jobs");
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.b", "1", "jobs");
+      await cluster.pause(100);
+      using unreadable = spyOn(SegmentList.prototype, "blockOf").mockImplementation(() => {
+        throw new DiskError("EIO", "read: input/output error");
+      });
+      const confirmations = await Promise.all(acks.map((ack) => client.request(ack, "+ACK")));
+      expect(confirmations.map((reply) => reply?.headers)).toEqual(["", ""]);
+      for (const at of [0, 1, 2]) {
+        await cluster.stop(at);
+        cluster.kill(at);
+      }
+      // Without a quorum, the server recovers the stream but does not start it.
+      cluster.start(owner);
+      await cluster.pause(1000);
+      expect(count()).toBe(2);
+      if (!outlastsStart) {
+        unreadable.mockRestore();
+        await cluster.pause(11_000);
+      }
+      for (const at of [0, 1, 2].filter((other) => other !== owner)) {
+        cluster.start(at);
+      }
+      await untilHealthy(cluster);
+      unreadable.mockRestore();
+      await cluster.pause(11_000);
+      const messages = await untilReplicasAgree(cluster, "S");
+      expect(messages.map(({ body }) => body)).toEqual(["pending"]);
+    });
+  },
+);
