@@ -15,7 +15,8 @@ import { scaled, seedOr } from "../support/seeds.ts";
 import { Dice } from "./delivery-dice.ts";
 
 const seed = seedOr(1);
-const rounds = scaled(150);
+/** Never reduced, because the test asserts that its rounds reach every kind of outcome. */
+const rounds = scaled(150, 150);
 
 const oddLevels = ["", "", "a.b", ".", "a b", "20", "2A", "*", ">", "+", "#", "$x"] as const;
 const rareLevels = ["\xc3\xa9", "\0", "\t", "\x7f", "~", "spBv1.0", "x".repeat(255)] as const;
