@@ -209,7 +209,9 @@ test.each(
 test("no client of a leaf node or of a server without JetStream notices a step-down", async () => {
   const cluster = new StreamCluster(575, [0, 1, 2, 4], {}, ["C", "C", "C", "C", "L"], "leafnodes");
   await cluster.play(async () => {
-    cluster.start(3, { jetStream: { ...cluster.options(3).jetStream, isEnabled: false } });
+    // A leaf node extends its hub's JetStream only through a server that has JetStream.
+    const jetStream = { ...cluster.options(3).jetStream, isEnabled: false };
+    cluster.start(3, { jetStream, leafnodes: null });
     await prepare(cluster);
     await expectUnnoticed(cluster, clientsAt(cluster, [0, 3, 4]), async () => {
       await stepDown(cluster);
