@@ -307,7 +307,7 @@ test.each([
         await cluster.stop(at);
         cluster.kill(at);
       }
-      // Without a quorum, the server recovers the stream but does not start it.
+      // Without a meta leader, the server starts the recovered stream only after five seconds.
       cluster.start(owner);
       await cluster.pause(1000);
       expect(count()).toBe(2);
