@@ -196,11 +196,15 @@ test("lost messages leave neither their ids nor their removals behind", () =>
     }
     restart(cluster, all);
     await untilHealthy(cluster);
-    expect(lossWarnings(cluster)).toEqual([expect.stringContaining("after sequence 4 ")]);
-    expect(await untilReplicasAgree(cluster, "S")).toMatchObject([{ sequence: 4, body: "d" }]);
+    const kept = await untilReplicasAgree(cluster, "S");
+    // The kills can tear the unfinished write of "d" in all three journals.
+    const [sequence, body] = kept[0]?.body === "c" ? [3, "c"] : [4, "d"];
+    expect(kept).toMatchObject([{ sequence, body }]);
+    expect(lossWarnings(cluster)).toEqual([expect.stringContaining(`after sequence ${sequence} `)]);
     await lead(cluster, 0, "S");
     expect(await send("e")).not.toContain("duplicate");
-    expect(await untilReplicasAgree(cluster, "S")).toMatchObject([{ sequence: 5, body: "e" }]);
+    const stored = await untilReplicasAgree(cluster, "S");
+    expect(stored).toMatchObject([{ sequence: sequence + 1, body: "e" }]);
   }));
 
 test("after a clean stop of all servers, a quorum resumes with every message", () =>
