@@ -1,7 +1,8 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { encodeConsumerDescription } from "../../../../src/jetstream/consumer/config/consumer-config-json.ts";
 import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
 import { consumerChange } from "../../../../src/jetstream/replica/log/entry-layout.ts";
+import { UnreadableError } from "../../../../src/jetstream/store/unreadable.ts";
 import { askedConfig } from "../consumer/consumer-rig.ts";
 import { StreamRig, TestListener } from "./stream-rig.ts";
 
@@ -48,3 +49,29 @@ test.each([
     expect(store.state.messages).toBe(kept);
   },
 );
+
+test.each([
+  ["is retried while the stream runs", false, 0],
+  ["is not retried after a stop, because a consumer may be missing by then", true, 1],
+])("a removal that could not read its message %s", (_, stops, kept) => {
+  const { stream, store, client, time } = new StreamRig({ retention: "interest" });
+  const worker = new TestListener("s.a");
+  stream.listen(worker);
+  const other = stream.listen(new TestListener("s.*"));
+  client.publish("s.a", "job");
+  time.turn();
+  worker.needsAll = false;
+  const unreadable = spyOn(store, "describe").mockImplementation(() => {
+    throw new UnreadableError("read: input/output error");
+  });
+  stream.acknowledged(worker, 1);
+  unreadable.mockRestore();
+  if (stops) {
+    stream.stop();
+  }
+  other[Symbol.dispose]();
+  stream.start();
+  expect(store.state.messages).toBe(1);
+  time.advance(60_000);
+  expect(store.state.messages).toBe(kept);
+});
