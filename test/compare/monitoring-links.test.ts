@@ -76,10 +76,14 @@ const requests: readonly SystemRequest[] = [
   ...["SUBSZ", "CONNZ", "LEAFZ", "INFO", "STATZ", "CONNS"].map(
     (page) => [`ACCOUNT.${app.id}.${page}`, "s", { server_name: "east1" }] as const,
   ),
-  ["USER.INFO", "a", ""],
-  ["USER.INFO", "g", ""],
   ["ACCOUNT.PING.CONNZ", "a", { server_name: "east1", auth: true }],
   ["ACCOUNT.PING.STATZ", "a", { server_name: "east1" }],
+];
+
+/** A leaf node of nats-server responds to these too, so they are sent before it connects. */
+const userRequests: readonly SystemRequest[] = [
+  ["USER.INFO", "a", ""],
+  ["USER.INFO", "g", ""],
 ];
 
 /** Fields that differ on purpose, by their path in any response. */
@@ -174,6 +178,9 @@ async function observe(command: readonly string[], route: string): Promise<Told>
   gatherEvents(system, "$SYS.SERVER.>", events);
   await system.flush();
   const [local, visitor] = [await join(hub, "a"), await join(hub, "g")];
+  const clients = new Map(Object.entries({ s: system, a: local, g: visitor }));
+  const told: Told = new Map();
+  await tellRequests(clients, userRequests, told, limitMillis);
   await using edge = await startLeafnode(command, hub);
   const remotes = {
     route: await join(all.at("east", 0), "a"),
@@ -195,9 +202,7 @@ async function observe(command: readonly string[], route: string): Promise<Told>
 
   const health = `http://127.0.0.1:${hub.monitoringPort}/healthz`;
   await waitUntil("a healthy hub", async () => (await fetch(health)).ok, limitMillis);
-  const told: Told = new Map();
   await tellPages(hub, pages, told);
-  const clients = new Map(Object.entries({ s: system, a: local, g: visitor }));
   await tellRequests(clients, requests, told, limitMillis);
   for (const [name, server] of Object.entries({ edge, west: all.at("west") })) {
     const own: Told = new Map();
