@@ -77,12 +77,15 @@ groups:
           summary: "{{ $labels.server_id }}: replicas are lagging or unreachable"
           description: Do not stop another server until they have caught up. Check their disk and network.
 
+      # With an unreliable object store, failed and late uploads alternate, so the check is not a label.
       - alert: MidgeTieredStorageStalled
-        expr: sum by (job, server_id, check) (midge_diagnostics{check=~"tier_unavailable|tier_limit|tier_lagging|tier_ignored"}) > 0
+        expr: sum by (job, server_id) (midge_diagnostics{check=~"tier_unavailable|tier_limit|tier_lagging|tier_ignored"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.server_id }}: tiered storage is failing or behind ({{ $labels.check }})"
+          summary: >-
+            {{ $labels.server_id }}: tiered storage is failing or behind
+            {{- range printf "sum by (check) (midge_diagnostics{job=%q,server_id=%q,check=~'tier_(unavailable|limit|lagging|ignored)'}) > 0" $labels.job $labels.server_id | query | sortByLabel "check" }} ({{ .Labels.check }}){{ end }}
           description: The local disk fills up, and consumers of old messages may wait. Check the object store and max_remote_bytes.
 
       - alert: MidgeRemoteObjectDamaged
@@ -143,16 +146,15 @@ groups:
           summary: "{{ $labels.server_id }}: consumers are so far behind that stream limits may soon remove their messages"
           description: Run midge doctor to find the consumers and the limit. Add workers, or raise the limit.
 
-      # The second factor has the value 1, and adds the label of the kind of work that takes the most time.
+      # The summary looks up the kind of work. As a label, each change of it would end the alert and restart the wait.
       - alert: MidgeServerSaturated
-        expr: |
-          sum by (job, server_id) (midge_diagnostics{check="server_saturated"} > 0)
-          * on (job, server_id) group_left (kind)
-          group by (job, server_id, kind) (topk by (job, server_id) (1, rate(midge_busy_seconds_total[5m])))
+        expr: sum by (job, server_id) (midge_diagnostics{check="server_saturated"}) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.server_id }}: the event loop is saturated, mostly by {{ $labels.kind }}"
+          summary: >-
+            {{ $labels.server_id }}: the event loop is saturated
+            {{- range printf "topk(1, rate(midge_busy_seconds_total{job=%q,server_id=%q}[5m]))" $labels.job $labels.server_id | query }}, mostly by {{ .Labels.kind }}{{ end }}
           description: All clients are delayed. Run midge top to find the account, connection and stream.
 
       - alert: MidgeReloadFailed

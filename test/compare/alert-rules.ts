@@ -19,11 +19,62 @@ async function scrape(mesh: ServerMesh): Promise<Samples> {
   return new Map(Array.from(lines, ([, series = "", value]) => [series, Number(value)]));
 }
 
-/** Adds a counter of busy time for the server of these samples. */
-function withBusyTime(samples: Samples): Samples {
-  const server = /server_id="[^"]*"/.exec([...samples.keys()].join())?.[0];
-  return new Map([...samples, [`midge_busy_seconds_total{${server},kind="storing"}`, 1]]);
+/** The cause changes with every scrape, and the alert must fire without interruption. */
+function changingCause(
+  alertname: string,
+  inputs: Readonly<Record<string, string>>,
+  summary: string,
+  description: string,
+): object {
+  const labels = { job: "midge", server_id: "a" };
+  return {
+    name: `${alertname} with a changing cause`,
+    interval: "1m",
+    input_series: Object.entries(inputs).map(([series, values]) => ({
+      series: series.replace("{", '{job="midge",server_id="a",'),
+      values,
+    })),
+    promql_expr_test: [6, 7, 8, 9].map((minute) => ({
+      expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+      eval_time: `${minute}m`,
+      exp_samples: [{ labels: `{alertname="${alertname}"}`, value: 1 }],
+    })),
+    alert_rule_test: [
+      {
+        alertname,
+        eval_time: "9m",
+        exp_alerts: [
+          {
+            exp_labels: { ...labels, severity: "warning" },
+            exp_annotations: { summary, description },
+          },
+        ],
+      },
+    ],
+  };
 }
+
+const changingCauses: readonly object[] = [
+  changingCause(
+    "MidgeServerSaturated",
+    {
+      'midge_diagnostics{check="server_saturated",severity="warning"}': "1+0x9",
+      'midge_busy_seconds_total{kind="routing"}': "0+30x9",
+      'midge_busy_seconds_total{kind="storing"}': "0 31 61 89 119 150 180 208 238 273",
+    },
+    "a: the event loop is saturated, mostly by storing",
+    "All clients are delayed. Run midge top to find the account, connection and stream.",
+  ),
+  changingCause(
+    "MidgeTieredStorageStalled",
+    {
+      'midge_diagnostics{check="tier_unavailable",severity="error"}': "1 0 1 0 1 0 1 0 1 0",
+      'midge_diagnostics{check="tier_lagging",severity="warning"}': "0 1 0 1 0 1 0 1 0 1",
+    },
+    "a: tiered storage is failing or behind (tier_lagging)",
+    "The local disk fills up, and consumers of old messages may wait. Check the object store and max_remote_bytes.",
+  ),
+];
 
 function hasFinding(samples: Samples, check: string): boolean {
   return [...samples].some(([series, value]) => series.includes(`check="${check}`) && value > 0);
@@ -144,9 +195,8 @@ export async function alertRuleTest(): Promise<string> {
     testCase("a missed message", missed, 1, ["MidgeConsumerMissedMessages"]),
     testCase("a missed message, later", missed, 15, ["MidgeConsumerMissedMessages"]),
     testCase("not scraped", new Map([['up{job="midge"}', 0]]), 15, ["MidgeScrapeFailing"]),
-    testCase("saturated", withBusyTime(withFinding("server_saturated", "warning")), 15, [
-      "MidgeServerSaturated",
-    ]),
+    testCase("saturated", withFinding("server_saturated", "warning"), 15, ["MidgeServerSaturated"]),
+    ...changingCauses,
     testCase("redeliveries", withFinding("consumer_redelivering"), 15, []),
     testCase("a full account", withFinding("publishes_rejected", "error"), 1, [
       "MidgeLimitReached",
