@@ -6,8 +6,8 @@ import type { Permissions } from "../../accounts/permissions.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
-import { defaultOptions, type Options } from "../../config/options/options.ts";
-import { isPostQuantumNkey } from "../../formats/nkey.ts";
+import { maxConnectLineOf } from "../../config/options/connect-line.ts";
+import type { Options } from "../../config/options/options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
@@ -53,29 +53,6 @@ export interface BrokerLimits extends LimitOptions {
   readonly websocketPingIntervalMillis: number;
   readonly traceHeaders: boolean;
   readonly maxTracedMessageLength: number;
-}
-
-/**
- * The default limit for CONNECT where it may carry a JWT, an ML-DSA key or a token for an auth
- * callout.
- */
-const maxConnectLineWithJwt = 64 * 1024;
-
-function hasPostQuantumKeys({ authorization, accounts, trustedProxies }: Options): boolean {
-  return (
-    trustedProxies.some(isPostQuantumNkey) ||
-    [authorization, ...accounts].some(({ users }) =>
-      users.some(({ nkey }) => isPostQuantumNkey(nkey ?? "")),
-    )
-  );
-}
-
-function maxConnectLineOf(options: Options): number {
-  const { maxConnectLine, maxControlLine, operatorMode, authorization, oidc } = options;
-  const takesJwts = operatorMode !== null || authorization.callout !== null || oidc.length > 0;
-  const isRaised =
-    (takesJwts || hasPostQuantumKeys(options)) && maxControlLine >= defaultOptions.maxControlLine;
-  return maxConnectLine || Math.max(maxControlLine, isRaised ? maxConnectLineWithJwt : 0);
 }
 
 export function brokerLimitsOf(options: Options): BrokerLimits {

@@ -3,6 +3,7 @@
 
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { authTimeoutMillis, loginTimeoutMillis } from "../../config/options/auth-timeout.ts";
+import { maxConnectLineOf } from "../../config/options/connect-line.ts";
 import type { LinkUrl, MeshOptions } from "../../config/options/link-options.ts";
 import { type TlsOptions, tlsTimeoutMillis } from "../../config/options/tls-options.ts";
 import { hostAndPort } from "../../formats/address.ts";
@@ -62,7 +63,7 @@ function limits(view: ServerView): object {
     https_port: options.https === null ? 0 : view.monitorPort(),
     auth_timeout: authTimeoutMillis(options) / millisPerSecond,
     max_control_line: options.maxControlLine,
-    max_connect_line: omitEmpty(options.maxConnectLine),
+    max_connect_line: maxConnectLineOf(options),
     allowed_algorithms: omitEmpty(options.allowedAlgorithms),
     max_payload: options.maxPayload,
     max_pending: options.maxPending,

@@ -30,6 +30,7 @@ const plain = {
   https_port: 0,
   auth_timeout: 2,
   max_control_line: 4096,
+  max_connect_line: 4096,
   max_payload: 1_048_576,
   max_pending: 67_108_864,
   cluster: {},
@@ -220,4 +221,17 @@ test("server links are shown as configured, with their actual ports and without 
     },
   });
   expect(JSON.stringify(page)).not.toContain("secret");
+});
+
+test.each([
+  ["max_control_line: 8000", 8000],
+  ["max_connect_line: 100", 100],
+  [
+    'authorization { user: a, password: b, auth_callout { issuer: "ABJHLOVMPA4CI6R5KLNGOB4GSLNIY7IOUPAJC4YFNDLQVIOBYQGUWVLA", auth_users: [a] } }',
+    65_536,
+  ],
+])("max_connect_line is the limit in effect (%#)", (config, bytes) => {
+  const view = new FakeView();
+  view.options = () => optionsOf(config);
+  expect(pageOf(view)["max_connect_line"]).toBe(bytes);
 });
