@@ -5,6 +5,7 @@
 import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
 import { isExposed } from "../config/options/listen-options.ts";
+import { extensionKeys } from "../formats/extension-keys.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import { type ConsumerSample, checkConsumer } from "../monitor/diagnosis/consumer-checks.ts";
 import { type Diagnostic, type Finding, readFindings } from "../monitor/diagnosis/diagnostic.ts";
@@ -104,8 +105,9 @@ function* checkStreamDetail(
     yield leaderless(named);
   }
   const origins = stream.has("mirror") ? [inside(stream, "mirror")] : objectsIn(stream, "sources");
+  const discardsNew = config.string("discard", "old") === "new";
   yield* checkLeader(named, {
-    rejectsWhenFull: config.string("discard", "old") === "new",
+    rejectsWhenFull: discardsNew,
     messages: state.number("messages", 0),
     maxMessages: config.number("max_msgs", -1),
     bytes: state.number("bytes", 0),
@@ -114,7 +116,7 @@ function* checkStreamDetail(
     origins: Array.from(origins, originSample),
   });
   for (const consumer of objectsIn(stream, "consumer_detail")) {
-    yield* checkConsumer(named, consumerSample(consumer, wallMillis), wallMillis);
+    yield* checkConsumer(named, consumerSample(consumer, discardsNew, wallMillis), wallMillis);
   }
 }
 
@@ -135,11 +137,23 @@ function originSample(origin: Fields): OriginSample {
   };
 }
 
-function consumerSample(consumer: Fields, wallMillis: number): ConsumerSample {
+function consumerSample(
+  consumer: Fields,
+  discardsNew: boolean,
+  wallMillis: number,
+): ConsumerSample {
+  const config = inside(consumer, "config");
   const lastDelivery = timeIn(inside(consumer, "delivered"), "last_active");
   return {
     name: consumer.string("name", ""),
-    maxAckPending: inside(consumer, "config").integer("max_ack_pending", -1),
+    settings: {
+      hasMaxDeliver: config.integer("max_deliver", -1) > 0,
+      hasDeadLetterSubject: inside(config, "metadata").has(
+        extensionKeys.consumer.deadLetterSubject,
+      ),
+      discardsNew,
+    },
+    maxAckPending: config.integer("max_ack_pending", -1),
     ackPending: consumer.integer("num_ack_pending", 0),
     redelivered: consumer.integer("num_redelivered", 0),
     pending: consumer.integer("num_pending", 0),

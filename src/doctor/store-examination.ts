@@ -104,7 +104,7 @@ function* examineVolume({ disk }: Host, directory: string): Iterable<Diagnostic>
       subject: "disk",
       problem: `only ${friendlyBytes(free)} of ${friendlyBytes(total)} are free`,
       advice:
-        "free disk space, or set stream limits: streams reject new messages when the disk is full",
+        "free disk space, or tighten the limits of streams: streams reject new messages when the disk is full",
     };
   }
   const aside = `${directory}${clusterEnding}/aside`;
@@ -133,7 +133,7 @@ async function* examineStream(
       subject,
       problem: `its stored configuration cannot be read${read ? `: ${read.refusal}` : ""}`,
       advice:
-        "if the store is encrypted, pass the server configuration with -c; otherwise restore `meta` from a backup of the stream's directory",
+        "if the store is encrypted, -c must name a server configuration with its key; otherwise restore `meta` from a backup of the stream's directory",
     };
     return;
   }

@@ -30,8 +30,16 @@ const maxKeysListed = 3;
 /** The share of a stream's limit from which a consumer is warned that it may miss messages. */
 export const nearRemoval = 0.8;
 
+/** The settings of a consumer and its stream that a finding advises, unless they are made. */
+export interface AdvisedSettings {
+  readonly hasMaxDeliver: boolean;
+  readonly hasDeadLetterSubject: boolean;
+  readonly discardsNew: boolean;
+}
+
 export interface ConsumerSample {
   readonly name: string;
+  readonly settings: AdvisedSettings;
   readonly maxAckPending: number;
   readonly ackPending: number;
   readonly redelivered: number;
@@ -95,7 +103,7 @@ function hasWorkInProgress(
 }
 
 function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Problem> {
-  const { maxAckPending, ackPending, redelivered, pending, deadLetterProblem } = consumer;
+  const { maxAckPending, ackPending, redelivered, pending, deadLetterProblem, settings } = consumer;
   const isFull = maxAckPending > 0 && ackPending >= maxAckPending;
   const isWorking = hasWorkInProgress(consumer, wallMillis);
   if (consumer.retries && !consumer.isPaused) {
@@ -114,8 +122,7 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
       check: "consumer_redelivering",
       severity: "warning",
       problem: `${plural(redelivered, "message was redelivered and is", "messages were redelivered and are")} still unacknowledged`,
-      advice:
-        "its clients fail to process them or take longer than ack_wait; set max_deliver to limit redeliveries",
+      advice: `its clients fail to process them or take longer than ack_wait${settings.hasMaxDeliver ? "" : "; set max_deliver to limit redeliveries"}`,
     };
   }
   const idle = wallMillis - consumer.lastDeliveryMillis;
@@ -140,31 +147,34 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
   }
   yield* limitProblemsOf(consumer);
   if (consumer.keyOrder) {
-    yield* keyOrderProblemsOf(consumer.keyOrder);
+    yield* keyOrderProblemsOf(consumer.keyOrder, settings);
   }
 }
 
 function blockedByRetries(
-  { maxAckPending, pending }: ConsumerSample,
+  { maxAckPending, pending, settings }: ConsumerSample,
   { nextMillis }: DelayedRetries,
 ): Problem {
   const wait = goDuration(Math.round(nextMillis / millisPerSecond) * nanosPerSecond);
+  const deadLetters = settings.hasDeadLetterSubject ? "" : " and set a dead letter subject";
   return {
     check: "retries_block_consumer",
     severity: "warning",
     problem: `delayed retries fill max_ack_pending (${maxAckPending}), so ${plural(pending, "other message waits", "other messages wait")}; the next retry is due in ${wait}`,
-    advice:
-      "raise max_ack_pending, shorten the NAK delay or backoff, or set max_deliver and a dead letter subject for messages that keep failing",
+    advice: `raise max_ack_pending, shorten the NAK delay or backoff, or ${settings.hasMaxDeliver ? "lower" : "set"} max_deliver${deadLetters} for messages that keep failing`,
   };
 }
 
-function* limitProblemsOf({ missed = [], limitUse }: ConsumerSample): Iterable<Problem> {
+function* limitProblemsOf({ missed = [], limitUse, settings }: ConsumerSample): Iterable<Problem> {
   if (missed.length > 0) {
     yield {
       check: "consumer_missed",
       severity: "warning",
       problem: describeMissed(missed),
-      advice: limitAdvice(missed.map(([limit]) => limit)),
+      advice: limitAdvice(
+        missed.map(([limit]) => limit),
+        settings,
+      ),
     };
   }
   if (limitUse) {
@@ -175,21 +185,28 @@ function* limitProblemsOf({ missed = [], limitUse }: ConsumerSample): Iterable<P
       check: "consumer_near_limit",
       severity: "warning",
       problem: `may soon miss messages: its oldest unfinished message (sequence ${sequence}) ${cause} ${percent}% of the stream's ${limit}`,
-      advice: limitAdvice([limit]),
+      advice: limitAdvice([limit], settings),
     };
   }
 }
 
-function limitAdvice(limits: readonly LimitUse["limit"][]): string {
+function limitAdvice(
+  limits: readonly LimitUse["limit"][],
+  { discardsNew }: AdvisedSettings,
+): string {
   const raise = `raise ${limits.join(" and ")}`;
   // `discard: new` has no effect on max_age.
-  const remedies = limits.every((limit) => limit === "max_age")
-    ? `add workers, or ${raise}`
-    : `add workers, ${raise}, or set discard: new so that a full stream rejects publishes`;
+  const remedies =
+    discardsNew || limits.every((limit) => limit === "max_age")
+      ? `add workers, or ${raise}`
+      : `add workers, ${raise}, or set discard: new so that a full stream rejects publishes`;
   return `${remedies}; if the consumer may skip messages, set its metadata ${extensionKeys.consumer.allowMissed} to "true"`;
 }
 
-function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
+function* keyOrderProblemsOf(
+  status: KeyOrderStatus,
+  { hasMaxDeliver }: AdvisedSettings,
+): Iterable<Problem> {
   const { keysInFlight, backlogged, blockedKeys, limit, longestBlocked } = status;
   const totals = `${plural(keysInFlight, "key is", "keys are")} in flight and ${plural(backlogged, "message is", "messages are")} held back`;
   const blocked = longestBlocked.filter(({ state }) => state === "blocked");
@@ -210,8 +227,7 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
       check: "key_stuck",
       severity: "warning",
       problem: `${stuck.length === 1 ? "a key is" : "keys are"} waiting for an unfinished message: ${sequencesOf(stuck)}; ${totals}`,
-      advice:
-        "its clients must acknowledge or terminate these messages; max_deliver limits the attempts",
+      advice: `its clients must acknowledge or terminate these messages${hasMaxDeliver ? "" : "; set max_deliver to limit the attempts"}`,
     };
   }
   if (limit !== "") {

@@ -81,7 +81,7 @@ export function* checkDiskSpace(
       problem: `the disk of the store is ${percent}% full, with ${friendlyBytes(free)} of ${friendlyBytes(total)} free: ${effect}`,
       advice: isStopped
         ? "free some space on the volume or enlarge it; JetStream then resumes by itself"
-        : "free some space on the volume or enlarge it, or set limits on the largest streams (max_age, max_bytes)",
+        : "free some space on the volume or enlarge it, or tighten the limits of the largest streams (max_age, max_bytes)",
     };
   }
 }

@@ -5,6 +5,7 @@ import { globalAccountName } from "../../accounts/account-registry.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
+import { extensionKeys } from "../../formats/extension-keys.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import {
@@ -291,14 +292,14 @@ export class LocalDiagnosis {
     }
     for (const { account, droppedMessages } of view.mqtt().accounts) {
       if (droppedMessages > 0) {
+        const hasExpiry = (view.options().mqtt?.sessionExpiryMillis ?? 0) > 0;
         yield {
           check: "mqtt_drops",
           severity: "warning",
           subject: `MQTT in account '${account}'`,
           account,
           problem: `${plural(droppedMessages, "message was", "messages were")} dropped because the queue of a session was full`,
-          advice:
-            "find the sessions with $MQTT.API.SESSION.LIST, and delete those that are abandoned, or set session_expiry or higher queue limits in the mqtt block",
+          advice: `find the sessions with $MQTT.API.SESSION.LIST, and delete those that are abandoned, or ${hasExpiry ? "shorten" : "set"} session_expiry or raise the queue limits in the mqtt block`,
         };
       }
     }
@@ -363,7 +364,7 @@ export class LocalDiagnosis {
     for (const consumer of stream.consumers()) {
       if (consumer.offlineReason === "") {
         const sample = {
-          ...consumerSample(consumer, clock.wallMillis()),
+          ...consumerSample(stream, consumer, clock.wallMillis()),
           ...(yield* limitSample(consumer)),
         };
         const asset = [named.account, named.name, sample.name];
@@ -428,11 +429,22 @@ function originSample({
   };
 }
 
-function consumerSample(consumer: ApiConsumer, wallMillis: number): ConsumerSample {
+function consumerSample(
+  stream: ApiStream,
+  consumer: ApiConsumer,
+  wallMillis: number,
+): ConsumerSample {
   const status = consumer.status();
   const lastDelivery = status.delivered.lastActiveNanos ?? consumer.createdNanos;
   return {
     name: consumer.name,
+    settings: {
+      hasMaxDeliver: consumer.config.maxDeliver > 0,
+      hasDeadLetterSubject: Boolean(
+        consumer.config.metadata?.[extensionKeys.consumer.deadLetterSubject],
+      ),
+      discardsNew: stream.access.config.discard === "new",
+    },
     maxAckPending: consumer.config.maxAckPending,
     ackPending: status.ackPending,
     redelivered: status.redelivered,

@@ -98,7 +98,7 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "warning",
     "operation",
     "the protocol line is too long",
-    "use shorter subjects, or raise max_control_line",
+    "use shorter subjects, or raise max_control_line, or max_connect_line if a CONNECT is too long",
   ],
   rateLimit: [
     "clients_throttled",
@@ -112,14 +112,14 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "error",
     "message",
     "the server is at its storage limit, or its disk or those of a quorum are full",
-    "set limits on the largest streams (max_age, max_bytes), or raise the server's max_file or max_mem",
+    "tighten the limits of the largest streams (max_age, max_bytes), or raise the server's max_file or max_mem",
   ],
   accountStorage: [
     "publishes_rejected",
     "error",
     "message",
     "the account is at its storage limit",
-    "set limits on its largest streams (max_age, max_bytes), or raise the account's max_file or max_mem",
+    "tighten the limits of its largest streams (max_age, max_bytes), or raise the account's max_file or max_mem",
   ],
   streamFull: [
     "publishes_rejected",

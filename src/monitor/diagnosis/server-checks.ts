@@ -335,7 +335,7 @@ export function* checkStorage(varz: Fields): Iterable<Finding> {
         subject: "JetStream",
         problem: `${friendlyBytes(used)} of ${friendlyBytes(max)} ${kind} are used: new messages are rejected at the limit`,
         advice:
-          "set limits on the largest streams (max_age, max_bytes), or raise this server's limit",
+          "tighten the limits of the largest streams (max_age, max_bytes), or raise this server's limit",
       };
     }
   }

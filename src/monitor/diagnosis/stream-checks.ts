@@ -226,7 +226,7 @@ function* checkOrigin(
       severity: "warning",
       problem: `it is ${plural(lag.messages, "message")} behind its origin stream ${name}, and is not catching up`,
       advice:
-        "check that the link to the origin has more bandwidth than the origin's publishers use, or filter the subjects",
+        "check that the link to the origin has more bandwidth than the origin's publishers use, or copy fewer subjects",
     };
   }
 }

@@ -7,6 +7,7 @@ import {
 import { LocalDiagnosis } from "../../../src/monitor/diagnosis/local-diagnosis.ts";
 import type { JetStreamView, RouteRecord, TlsListener } from "../../../src/monitor/server-view.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
+import { optionsOf } from "../config/loading.ts";
 import { connectionOf, FakeView } from "./fake-view.ts";
 
 const dayMillis = 86_400_000;
@@ -18,6 +19,12 @@ class Stage {
     wallMillis: () => this.now,
     monotonicMillis: () => this.now,
   } as Clock);
+
+  advice(): string {
+    const found: string[] = [];
+    atOnce(this.diagnosis.run(({ advice }) => found.push(advice)));
+    return found.join();
+  }
 
   findings(): readonly string[] {
     const found: string[] = [];
@@ -56,6 +63,9 @@ test("messages that were dropped for MQTT sessions are reported for their accoun
   expect(stage.findings()).toEqual([
     "MQTT in account 'B': 3 messages were dropped because the queue of a session was full",
   ]);
+  expect(stage.advice()).toContain("set session_expiry");
+  stage.view.options = () => optionsOf('mqtt { port: 1883, session_expiry: "1h" }, jetstream {}');
+  expect(stage.advice()).toContain("shorten session_expiry");
 });
 
 describe("a server outside the meta group", () => {
@@ -150,6 +160,7 @@ test("a consumer at max_ack_pending is stalled only after ack_wait without progr
     lastAckMillis: 0,
     oldestPending,
     deadLetterProblem: "",
+    settings: { hasMaxDeliver: false, hasDeadLetterSubject: false, discardsNew: false },
   };
   const isStalled = (now: number, oldest: object = {}, lastAckMillis = 0): boolean => {
     const sample = { ...full, lastAckMillis, oldestPending: { ...oldestPending, ...oldest } };
@@ -162,4 +173,30 @@ test("a consumer at max_ack_pending is stalled only after ack_wait without progr
   expect(isStalled(12_000, { ackWaitMillis: 1 })).toBe(false);
   expect(isStalled(61_000, { sinceMillis: 60_000, deliveries: 2 })).toBe(false);
   expect(isStalled(61_000, { sinceMillis: 60_000, deliveries: 3 })).toBe(true);
+});
+
+test.each([
+  ["hasMaxDeliver", /set max_deliver/],
+  ["hasDeadLetterSubject", /a dead letter subject/],
+  ["discardsNew", /set discard: new/],
+] as const)("a consumer's findings do not advise a setting that is made: %s", (setting, advice) => {
+  const adviceWith = (isSet: boolean): string => {
+    const settings = { hasMaxDeliver: false, hasDeadLetterSubject: false, discardsNew: false };
+    const longestBlocked = [{ state: "in_flight", sequence: 1, seconds: 100, backlogged: 1 }];
+    const sample = {
+      name: "C",
+      redelivered: 1,
+      oldestPending: null,
+      retries: { nextMillis: 20_000 },
+      deadLetterProblem: "",
+      keyOrder: { limit: "", longestBlocked },
+      missed: [["max_msgs", 3]],
+      settings: { ...settings, [setting]: isSet },
+    } as unknown as ConsumerSample;
+    const findings = [...checkConsumer({ account: "A", name: "S" }, sample, 0)];
+    expect(findings).toHaveLength(4);
+    return findings.map((finding) => finding.advice).join("\n");
+  };
+  expect(adviceWith(false)).toMatch(advice);
+  expect(adviceWith(true)).not.toMatch(advice);
 });
