@@ -4,6 +4,7 @@ import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
 import { Fields } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
+import { deadLetterHeaderPrefix, resentIdPrefix } from "../protocol/dead-letter-marks.ts";
 import { headerValue, withOnlyHeader, withoutHeaders } from "../protocol/headers.ts";
 import { requestApi } from "./api-request.ts";
 import { type ClientConnection, timeoutError } from "./client-connection.ts";
@@ -15,7 +16,6 @@ import {
   wholeMessage,
 } from "./stored-messages.ts";
 
-const headerPrefix = "Nats-Dead-Letter-";
 const timeoutMillis = 5000;
 const pageSize = 100;
 
@@ -94,11 +94,11 @@ export class DeadLetterStream {
       return `its original subject ${letter.subject} is reserved`;
     }
     const own = withoutHeaders(Uint8Array.fromBase64(message.headers), (key) =>
-      key.startsWith(headerPrefix),
+      key.startsWith(deadLetterHeaderPrefix),
     );
-    // The ID makes a retry harmless. It differs from the dead letter's, because one stream may
-    // contain both messages.
-    const id = `resent.${this.#stream}.${sequence}.${message.time}`;
+    // The ID makes a retry harmless, and an interest stream reject the message instead of dropping
+    // it. It differs from the dead letter's, because one stream may contain both messages.
+    const id = `${resentIdPrefix}${this.#stream}.${sequence}.${message.time}`;
     const stored = await publishToStream(this.#client, {
       subject: letter.subject,
       headers: withOnlyHeader(own, "Nats-Msg-Id", id),
@@ -156,7 +156,7 @@ export class DeadLetterStream {
 function deadLetterOf({ seq, time, headers }: StoredMessage): DeadLetter | null {
   const block = Uint8Array.fromBase64(headers);
   const header = (name: string): string =>
-    (block.length === 0 ? null : headerValue(block, headerPrefix + name)) ?? "";
+    (block.length === 0 ? null : headerValue(block, deadLetterHeaderPrefix + name)) ?? "";
   return header("Reason") === ""
     ? null
     : {

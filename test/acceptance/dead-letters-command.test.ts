@@ -8,7 +8,7 @@ import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { createUser } from "@nats-io/nkeys";
 import { connect, headers } from "@nats-io/transport-node";
 import { BunHost } from "../../src/host/bun-host.ts";
-import { createServer } from "../../src/index.ts";
+import { createCluster, createServer } from "../../src/index.ts";
 import { commandResult } from "../support/run-command.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
@@ -71,6 +71,39 @@ test("dead letters are listed, resent and discarded, even if they share the orig
   expect(await command("list", "OTHER")).toBe("error: stream OTHER: stream not found\nexit 1");
   await connection.close();
 });
+
+test.each([1, 3])(
+  "a dead letter stays until its interest stream has a consumer for it (R%d)",
+  async (num_replicas) => {
+    await using server = await (num_replicas === 1
+      ? createServer({ jetStream: true })
+      : createCluster());
+    const url = "url" in server ? server.url : (server.urls[0] ?? "");
+    const connection = await connect({ servers: url });
+    const { streams, consumers } = await jetstreamManager(connection);
+    await streams.add({ name: "JOBS", subjects: ["jobs.>"], retention: "interest", num_replicas });
+    await streams.add({ name: "DEAD", num_replicas });
+    const addWorker = (durable_name: string, filter_subject: string) =>
+      consumers.add("JOBS", { durable_name, filter_subject, ack_policy: "explicit" });
+    await addWorker("other", "jobs.b");
+    const letter = headers();
+    letter.set("Nats-Dead-Letter-Reason", "terminated");
+    letter.set("Nats-Dead-Letter-Subject", "jobs.a");
+    await jetstream(connection).publish("DEAD", "job", { headers: letter });
+    const counts = (): Promise<number[]> =>
+      Promise.all(["JOBS", "DEAD"].map(async (name) => (await streams.info(name)).state.messages));
+
+    expect(await run("resend", "DEAD", "--all", "-s", url)).toMatch(
+      /it was not resent to jobs.a: interest stream JOBS has no consumer .*exit 1$/s,
+    );
+    expect(await counts()).toEqual([0, 1]);
+    await addWorker("worker", "jobs.a");
+    expect(await run("resend", "DEAD", "--all", "-s", url)).toBe("1 dead letter resent\nexit 0");
+    expect(await counts()).toEqual([1, 0]);
+    await connection.close();
+  },
+  60_000,
+);
 
 test("the command logs in with a password or an nkey, and never prints the password", async () => {
   const key = createUser();

@@ -4,9 +4,13 @@
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
+import {
+  deadLetterIdPrefix,
+  deadLetterHeaderPrefix as letterPrefix,
+} from "../../protocol/dead-letter-marks.ts";
 import { headerBlock, headerEntries, headerValue, withoutHeaders } from "../../protocol/headers.ts";
 import type { MessageView } from "../store/message-view.ts";
-import { deadLetterIdPrefix, natsHeaderNames } from "../stream/publish/nats-headers.ts";
+import { natsHeaderNames } from "../stream/publish/nats-headers.ts";
 
 export type DeadLetterReason = "max_deliver" | "terminated" | "expired";
 
@@ -21,7 +25,6 @@ export interface DeadLetterOrigin {
 }
 
 const serverPrefix = "Nats-";
-const letterPrefix = "Nats-Dead-Letter-";
 const roundHeader = `${letterPrefix}Round`;
 /**
  * A message that has been dead-lettered this many times is assumed to be in a loop and is not

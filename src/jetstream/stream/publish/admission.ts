@@ -8,6 +8,7 @@ import { isTextAt } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { extensionKeys } from "../../../formats/extension-keys.ts";
 import type { Log } from "../../../ports/log.ts";
+import { deadLetterIdPrefix } from "../../../protocol/dead-letter-marks.ts";
 import type { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
 import { messageTag } from "../../store/message-store.ts";
@@ -20,7 +21,7 @@ import { addToCounter, incrementRefusal } from "./counter.ts";
 import { IdHash, RunIds } from "./id-hash.ts";
 import { type MessageDraft, maxRunMessages } from "./message-draft.ts";
 import { ttlDisabledRefusal, ttlRefusal } from "./message-ttl.ts";
-import { deadLetterIdPrefix, natsHeader } from "./nats-headers.ts";
+import { natsHeader } from "./nats-headers.ts";
 import {
   expectedMessageIdRefusal,
   expectedSequenceRefusal,
@@ -241,7 +242,10 @@ export class Admission {
   }
 }
 
-/** Whether the first message is a dead letter, or one that its origin must keep for a consumer. */
+/**
+ * Whether the first message is a new or resent dead letter, or one that its origin must keep for a
+ * consumer.
+ */
 function isDeletedBySender(draft: MessageDraft): boolean {
   const { id, isFromOrigin, needsConsumer } = draft;
   const { length } = deadLetterIdPrefix;

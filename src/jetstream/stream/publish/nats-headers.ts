@@ -44,9 +44,6 @@ const keys = {
 
 export const natsHeaderNames: readonly string[] = Object.values(keys);
 
-/** The message ID of every dead letter begins with this. */
-export const deadLetterIdPrefix = "dead-letter.";
-
 /** An index into `natsHeaderNames`. */
 export type NatsHeader = Brand<number, "NatsHeader">;
 

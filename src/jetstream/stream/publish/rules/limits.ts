@@ -4,6 +4,7 @@
 import { utf8Text } from "../../../../base/bytes.ts";
 import type { RejectionCause } from "../../../../base/recent-rejections.ts";
 import { Fields, parseJsonObject } from "../../../../formats/json-fields.ts";
+import { deadLetterIdPrefix, resentIdPrefix } from "../../../../protocol/dead-letter-marks.ts";
 import { maxSubjectLength } from "../../../../storage/log/record.ts";
 import { mqttLogStream, mqttRetainedStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
@@ -11,7 +12,7 @@ import type { StreamConfig } from "../../config/stream-config.ts";
 import type { SpaceFreeing, StorageBudget } from "../../stream-deps.ts";
 import type { StreamView } from "../../stream-view.ts";
 import type { MessageDraft } from "../message-draft.ts";
-import { deadLetterIdPrefix, natsHeader } from "../nats-headers.ts";
+import { natsHeader } from "../nats-headers.ts";
 import { maxHeaderBytes } from "./headers.ts";
 
 /**
@@ -162,7 +163,7 @@ function spaceFreeingOf(draft: MessageDraft, config: StreamConfig): SpaceFreeing
     return "removal";
   }
   const id = draft.isFromOrigin ? "" : draft.headers.text(natsHeader.messageId);
-  return id.startsWith(deadLetterIdPrefix) ? "deadLetter" : null;
+  return id.startsWith(deadLetterIdPrefix) && !id.startsWith(resentIdPrefix) ? "deadLetter" : null;
 }
 
 /**
