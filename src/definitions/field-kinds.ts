@@ -165,7 +165,8 @@ function isInAnotherUnit(plain: bigint): boolean {
 
 export const time: FieldKind = {
   read: (node) => {
-    const written = takeText(node) ?? "";
+    // RFC 3339 allows a space instead of the "T", but the API does not.
+    const written = (takeText(node) ?? "").replace(" ", "T");
     if (node.content.kind !== "null" && parseGoTime(written) === null) {
       throw new WrongType(node, wrongValue(node, 'a time like "2030-01-31T12:00:00Z"'));
     }

@@ -29,6 +29,10 @@ test.each([
   ['max_bytes: "1.5 KiB"', '{"max_bytes":1536}'],
   ["max_msgs: 0, num_replicas: 0", '{"max_msgs":-1}'],
   ["subjects: a.b, description: 12", '{"subjects":["a.b"],"description":"12"}'],
+  [
+    'mirror { name: T, opt_start_time: "2030-01-31 12:00:00+02:00" }',
+    '{"mirror":{"name":"T","opt_start_time":"2030-01-31T12:00:00+02:00"}}',
+  ],
   ['metadata { "include": "x", "_nats.ver": "2" }', '{"metadata":{"include":"x"}}'],
 ])("%s is sent as %s", (fields, sent) => {
   expect(givenIn(fields)).toBe(sent);
