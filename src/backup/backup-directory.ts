@@ -103,7 +103,11 @@ export class BackupDirectory implements Disposable {
     if (!file.endsWith(`-${this.#digestOf(bytes)}.point`)) {
       throw new DamagedFileError(file, "wrong checksum");
     }
-    const parsed = parseJsonObject(utf8Text(this.deps.compression.unzstd(bytes)));
+    const content = this.deps.compression.unzstd(bytes);
+    if (content === null) {
+      throw new DamagedFileError(file, "it cannot be decompressed");
+    }
+    const parsed = parseJsonObject(utf8Text(content));
     const version = parsed.ok ? parsed.value["version"] : formatVersion;
     if (version !== formatVersion) {
       throw backupError(`${file} has format version ${version}, which needs a later release`);

@@ -80,7 +80,12 @@ export class Packs implements Disposable {
 
   /** Returns the uncompressed content. Throws DamagedFileError. */
   read(blob: Blob): Uint8Array {
-    return this.#deps.compression.unzstd(this.readFrame(blob));
+    const content = this.#deps.compression.unzstd(this.readFrame(blob));
+    if (content === null) {
+      const reason = `it cannot be decompressed after byte ${blob.offset}`;
+      throw new DamagedFileError(packFileOf(blob.pack), reason);
+    }
+    return content;
   }
 
   /** Throws DamagedFileError. */

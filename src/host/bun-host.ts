@@ -99,9 +99,13 @@ export class BunCompression implements Compression {
     return Bun.zstdCompressSync(bytes);
   }
 
-  unzstd(frame: Uint8Array): Uint8Array {
-    const { buffer, byteOffset, length } = Bun.zstdDecompressSync(frame);
-    // The `slice` of a Buffer would not copy.
-    return new Uint8Array(buffer, byteOffset, length);
+  unzstd(frame: Uint8Array): Uint8Array | null {
+    try {
+      const { buffer, byteOffset, length } = Bun.zstdDecompressSync(frame);
+      // The `slice` of a Buffer would not copy.
+      return new Uint8Array(buffer, byteOffset, length);
+    } catch {
+      return null;
+    }
   }
 }

@@ -6,8 +6,8 @@ import type { Allocate } from "../base/bytes.ts";
 export interface Compression {
   gzip(bytes: Uint8Array): Uint8Array;
   zstd(bytes: Uint8Array): Uint8Array;
-  /** The input must be a valid frame, so check its integrity first. */
-  unzstd(frame: Uint8Array): Uint8Array;
+  /** Returns null if the frame cannot be decoded. That is no integrity check. */
+  unzstd(frame: Uint8Array): Uint8Array | null;
   readonly s2: S2Codec;
 }
 

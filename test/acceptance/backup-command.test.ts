@@ -2,7 +2,8 @@
 // and with the buckets of the official client.
 
 import { expect, test } from "bun:test";
-import { readdirSync, statSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { jetstream } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
@@ -12,6 +13,7 @@ import { authority, client, stranger } from "../contract/host/certificates.ts";
 import { certificateFiles, serverFiles } from "../support/certificate-files.ts";
 import { startJetStream } from "../support/jetstream-server.ts";
 import { startLeafnodePair } from "../support/leafnode-pair.ts";
+import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
 import { runProgram, ServerProcess } from "../support/server-process.ts";
 import { TestOperator } from "../support/tokens.ts";
 
@@ -149,3 +151,15 @@ test(
   },
   limitMillis,
 );
+
+test("a manifest that cannot be decompressed is reported as damaged", async () => {
+  using directory = temporaryDirectory();
+  const content = "not zstd";
+  const file = `points/00000001-1-${createHash("sha256").update(content).digest("hex")}.point`;
+  mkdirSync(join(directory.path, "points"));
+  mkdirSync(join(directory.path, "packs"));
+  writeFileSync(join(directory.path, file), content);
+  const { code, stdout, stderr } = await runProgram(["backup", "verify", "."], directory.path);
+  expect(stdout + stderr).toContain(`${file} is damaged (it cannot be decompressed)`);
+  expect(code).toBe(1);
+});
