@@ -11,10 +11,11 @@ import { parseLinkUrl } from "../config/options/link-url.ts";
 import { hostAndPort } from "../formats/address.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { signNonce } from "../formats/nonce-signature.ts";
-import { normalizedPem } from "../formats/pem-text.ts";
 import type { Host } from "../ports/host.ts";
+import type { TlsSettings } from "../ports/tls.ts";
 import { type FlagValues, printable } from "./command.ts";
 import { loginSettings } from "./login-settings.ts";
+import { loginTls } from "./login-tls.ts";
 
 const defaultPort = 4222;
 const loginTimeoutMillis = 10_000;
@@ -33,9 +34,10 @@ export interface Login extends Disposable {
 /** Rejects with a ServerError whose message contains no secrets. */
 export async function logIn(host: Host, flags: FlagValues): Promise<Login> {
   const settings = loginSettings(host, flags);
+  const tls = loginTls(host, settings);
   const failures: string[] = [];
   for (const url of urlsIn(settings.get("server") ?? "")) {
-    const login = await logInTo(host, url, settings);
+    const login = await logInTo(host, url, settings, tls);
     if (login.ok) {
       return login.value;
     }
@@ -60,27 +62,13 @@ async function logInTo(
   host: Host,
   url: LinkUrl,
   settings: FlagValues,
+  tls: TlsSettings,
 ): Promise<Result<Login, string>> {
-  const file = (name: string): string | null => {
-    const path = settings.get(name);
-    return path === undefined ? null : host.disk.readText(path);
-  };
-  const pem = (name: string): string | null => {
-    const text = file(name);
-    return text === null ? null : normalizedPem(text);
-  };
   const inbox = settings.get("inbox-prefix") ?? "_INBOX";
   if (!protocolWord.test(inbox)) {
     throw new ServerError("login", "invalid inbox prefix");
   }
-  const credentials = file("creds") ?? file("nkey") ?? settings.get("seed") ?? null;
-  const tls = {
-    certificate: pem("tlscert"),
-    key: pem("tlskey"),
-    authorities: pem("tlsca"),
-    verifiesPeer: true,
-    minVersion: "1.2",
-  } as const;
+  const credentials = settings.get("creds") ?? settings.get("nkey") ?? settings.get("seed") ?? null;
   const wantsTls = url.scheme === "tls" || tls.authorities !== null || tls.certificate !== null;
   const tlsMode = settings.has("tlsfirst") ? "first" : wantsTls ? "required" : "optional";
   const client = await dialServer(host, { host: url.host, port: url.port, tls, tlsMode }).catch(
@@ -92,7 +80,7 @@ async function logInTo(
   using unlessJoined = new DisposableStack();
   unlessJoined.defer(() => client.close());
   using _timeout = host.timers.after(loginTimeoutMillis, () => client.close());
-  const jwt = settings.get("jwt");
+  const jwt = settings.get("jwt")?.trim();
   const signed =
     credentials === null
       ? { jwt }
@@ -130,7 +118,9 @@ async function signedLogin(
   nonce: string,
 ): Promise<JsonObject> {
   const values = decoratedValues(text);
-  const signed = await signNonce(values.at(-1) ?? text.trim(), nonce, "client", crypto);
+  // `nk -gen user -pubout` writes the public key after the seed.
+  const seed = values.at(-1) ?? text.split(/\s/).find((word) => word.startsWith("S")) ?? "";
+  const signed = await signNonce(seed, nonce, "client", crypto);
   if (signed === null) {
     throw new ServerError("login", "the credentials file contains no nkey seed");
   }

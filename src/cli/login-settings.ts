@@ -1,7 +1,9 @@
 // Collects the settings with which a command connects to a server. They come from the same places
 // as those of the `nats` tool: a flag, or else an environment variable, or else a context.
 
+import { utf8Text } from "../base/bytes.ts";
 import { ServerError } from "../base/server-error.ts";
+import { trimEnd } from "../base/trim.ts";
 import { type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
 import type { FlagValues } from "./command.ts";
@@ -54,18 +56,23 @@ export const loginFlags: readonly LoginFlag[] = [
 /** If one of these is given outside the context, none of the context's credentials is used. */
 const identities: readonly string[] = ["user", "token", "creds", "nkey", "jwt"];
 const credentials: readonly string[] = [...identities, "password", "seed"];
+/** These can be a reference, such as `env://NAME`, wherever they are given. */
+const keySettings: readonly string[] = ["creds", "nkey", "jwt", "seed"];
+/** These can be a reference only in a context, so that a flag can give any password. */
+const passwordSettings: readonly string[] = ["password", "token"];
+const tlsSettings: readonly string[] = ["tlsca", "tlscert", "tlskey"];
 const unsupportedKeys: readonly string[] = ["socks_proxy", "nsc", "windows_cert_store"];
 
 /**
- * Returns the settings that have a value, by flag name. Throws ServerError if the context cannot be
- * used.
+ * Returns the settings that have a value, by flag name. Credentials are read from their files.
+ * Throws ServerError if the context or a reference cannot be used.
  */
 export function loginSettings(deps: SettingsDeps, flags: FlagValues): FlagValues {
   const settings = new Map<string, string>();
   for (const { name, variable } of loginFlags) {
     const value = flags.get(name) ?? (variable && deps.process.environment(variable));
     if (value) {
-      settings.set(name, value);
+      settings.set(name, resolved(deps, name, value, false));
     }
   }
   const context = settings.has("no-context") ? {} : readContext(deps, settings);
@@ -73,7 +80,7 @@ export function loginSettings(deps: SettingsDeps, flags: FlagValues): FlagValues
   for (const flag of loginFlags) {
     const value = context[flag.key];
     if (value && !settings.has(flag.name) && !replaced.includes(flag.name)) {
-      settings.set(flag.name, contextValue(deps, flag, String(value)));
+      settings.set(flag.name, resolved(deps, flag.name, String(value), true));
     }
   }
   return settings;
@@ -89,7 +96,8 @@ function readContext({ disk, process }: SettingsDeps, settings: FlagValues): Jso
   if (name === "") {
     return {};
   }
-  const path = name.includes("/") ? name : `${parent}/nats/context/${name}.json`;
+  const isFile = name.includes("/") || (name.endsWith(".json") && disk.exists(name));
+  const path = isFile ? name : `${parent}/nats/context/${name}.json`;
   if (!disk.exists(path)) {
     throw new ServerError(
       "login",
@@ -110,27 +118,58 @@ function readContext({ disk, process }: SettingsDeps, settings: FlagValues): Jso
   return parsed.value;
 }
 
-/**
- * A context may refer to a secret instead of containing it, and its paths may use `~` and
- * environment variables.
- */
-function contextValue({ disk, process }: SettingsDeps, flag: LoginFlag, text: string): string {
-  const [prefix = ""] = /^(?:(?:file|env|op|nsc):\/\/|data:)/.exec(text) ?? [];
-  const rest = text.slice(prefix.length);
-  const variable = (name: string): string => process.environment(name) ?? "";
-  const isPath = flag.value === "FILE";
-  if (prefix === "file://" || (prefix === "" && isPath)) {
-    const path = rest.replace(/^~/, "$HOME").replace(/\$\{?(\w+)\}?/g, (_, name) => variable(name));
-    return isPath ? path : disk.readText(path).trim();
+/** Returns the path of a TLS file, and the content of any other setting. */
+function resolved(deps: SettingsDeps, name: string, text: string, isSaved: boolean): string {
+  const isSecret = keySettings.includes(name) || (isSaved && passwordSettings.includes(name));
+  if (!isSecret && !tlsSettings.includes(name)) {
+    return text;
   }
-  if (prefix === "env://" && !isPath) {
-    return variable(rest);
+  const [prefix = ""] = /^(?:(?:file|env|op|nsc):\/\/|data:)/i.exec(text) ?? [];
+  const [scheme, rest] = [prefix.toLowerCase(), text.slice(prefix.length)];
+  const fail = (problem: string): never => {
+    throw new ServerError("login", `${isSaved ? "the context's " : "--"}${name} ${problem}`);
+  };
+  if (scheme === "file://" || (scheme === "" && isPath(name, text))) {
+    const path = isSaved || scheme !== "" ? expandedPath(deps, rest) : rest;
+    return isSecret ? withoutLineEnd(deps.disk.readText(path)) : path;
   }
-  if (prefix !== "") {
-    throw new ServerError(
-      "login",
-      `the context's ${flag.key} uses ${prefix}, which is not supported: give --${flag.name} instead`,
-    );
+  if (scheme === "") {
+    return text;
   }
-  return text;
+  if (isSecret && scheme === "env://") {
+    const value = deps.process.environment(rest);
+    return withoutLineEnd(value || fail(`cannot be read: the variable ${rest} is not set`));
+  }
+  if (isSecret && scheme === "data:") {
+    return withoutLineEnd(embeddedText(rest) ?? fail("is not valid base64 after data:;base64,"));
+  }
+  return fail(`uses ${scheme}, which is not supported: give --${name} a file or value instead`);
+}
+
+/** A JWT or seed is usually the value itself, which contains no slash. */
+function isPath(name: string, text: string): boolean {
+  return name === "jwt" || name === "seed" ? text.includes("/") : !passwordSettings.includes(name);
+}
+
+function expandedPath({ process }: SettingsDeps, path: string): string {
+  return path
+    .replace(/^~/, "$HOME")
+    .replace(/\$\{?(\w+)\}?/g, (_, name) => process.environment(name) ?? "");
+}
+
+/** Decodes what follows `data:` in a URI. Returns null unless it is base64. */
+function embeddedText(uri: string): string | null {
+  const comma = uri.indexOf(",");
+  try {
+    return comma >= 0 && uri.slice(0, comma).includes("base64")
+      ? utf8Text(Uint8Array.fromBase64(uri.slice(comma + 1)))
+      : null;
+  } catch {
+    return null;
+  }
+}
+
+/** A password may end with a space. */
+function withoutLineEnd(text: string): string {
+  return trimEnd(text, "\r\n");
 }

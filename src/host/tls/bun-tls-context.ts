@@ -29,6 +29,9 @@ export const keyUsageAdvice =
  */
 const usageWithoutSignature = /0603551d0f(?:0101ff)?040[45]030[23]0[0-7][0-7]/;
 
+/** The forms of PKCS #8, and of OpenSSL's traditional keys. */
+const encryptedKey = /^(?:-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED)/m;
+
 /** These are the messages of nats-server, where it has the same error. */
 const errors: Readonly<Record<string, string>> = {
   ERR_OSSL_X509_KEY_VALUES_MISMATCH: "tls: private key does not match public key",
@@ -83,6 +86,9 @@ export function examineSettings(settings: TlsSettings): Result<SettingsInfo, str
       damagedAuthorityLines: authorities?.damagedLines ?? [],
     });
   } catch (failure) {
+    if (encryptedKey.test(settings.key ?? "")) {
+      return refused('tls: the private key is encrypted: decrypt it with "openssl pkey -in FILE"');
+    }
     const error = failure instanceof Error ? failure : new Error(String(failure));
     return refused(
       error.message === "Invalid CA" ? invalidCa : (errors[codeOf(error)] ?? error.message),
