@@ -386,7 +386,8 @@ export class OwnedCore implements RemovalObserver {
     redelivery.enqueue(index);
   }
 
-  #isExhausted(index: number): boolean {
+  /** Whether the pending message has had the last delivery that `max_deliver` allows. */
+  isExhausted(index: number): boolean {
     const { maxDeliver } = this.config;
     const { pending } = this.ledger;
     return maxDeliver > 0 && pending.deliveries(index) >= maxDeliver && !pending.isUnsent(index);
@@ -394,7 +395,7 @@ export class OwnedCore implements RemovalObserver {
 
   /** Queues a message for redelivery, or gives up on it if it has reached `max_deliver`. */
   redeliver(index: number): void {
-    if (!this.#isExhausted(index)) {
+    if (!this.isExhausted(index)) {
       this.#enqueue(index);
       return;
     }
@@ -462,7 +463,7 @@ export class OwnedCore implements RemovalObserver {
     const { pending, redelivery } = this.ledger;
     for (let index = pending.first(); index !== -1 && redelivery.queued > 0;) {
       const sequence = pending.sequence(index);
-      if (pending.turn(index) !== 0 && this.#isExhausted(index)) {
+      if (pending.turn(index) !== 0 && this.isExhausted(index)) {
         this.redeliver(index);
       }
       index = pending.firstFrom(sequence + 1);

@@ -55,7 +55,12 @@ export class Worker {
     }
     for await (const { sequence, count, reply } of this.#deliveries(session, jobs)) {
       const drawn = responses[hashOf(`${salt} ${sequence} ${count}`) % responses.length] ?? "+ACK";
-      const response = drawn === "-NAK" && this.#config.deliver_subject ? "+WPI" : drawn;
+      // Only nats-server keeps a last delivery pending during the delay of its -NAK.
+      const isKept =
+        drawn === delayedRetry
+          ? count === this.#config.max_deliver
+          : drawn === "-NAK" && this.#config.deliver_subject;
+      const response = isKept ? "+WPI" : drawn;
       await this.#respond(session, reply, response);
       if (response === "+ACK" || response === "+TERM") {
         this.#open.delete(sequence);

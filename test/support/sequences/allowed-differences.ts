@@ -114,7 +114,7 @@ function forJobs(model: StreamModel, { step, wanted, seen, hasOracle }: Differen
 }
 
 function forDeliveries(consumer: ConsumerModel, difference: Difference): string {
-  const { settings, allowances, rejected, exhausted } = consumer;
+  const { settings, allowances, rejected, postponed, exhausted } = consumer;
   const wanted: readonly Delivery[] = JSON.parse(difference.wanted) ?? [];
   const seen: readonly Delivery[] = JSON.parse(difference.seen) ?? [];
   const counts = (all: readonly Delivery[]): string => `${all.map(([, count]) => count)}`;
@@ -136,6 +136,9 @@ function forDeliveries(consumer: ConsumerModel, difference: Difference): string 
     count > 1 && exhausted.has(sequence) && seen.every(([other]) => other !== sequence);
   if (difference.hasOracle && wanted.some(isRevived)) {
     return "nats-server gives up on a job only at the next pull";
+  }
+  if (difference.hasOracle && !postponed.isDisjointFrom(exhausted)) {
+    return "nats-server gives up on a job only after the delay of its last -NAK";
   }
   return [...allowances].at(-1) ?? "";
 }

@@ -335,6 +335,8 @@ export class ConsumerSteps {
       consumer.held.delete(sequence);
       consumer.queued.add(sequence);
       consumer.rejected.add(sequence);
+    } else if (isNak) {
+      consumer.postponed.add(sequence);
     }
     if (waits && (isNak || word === "+TERM")) {
       await this.#awaitDeadLetters(consumer);

@@ -51,6 +51,8 @@ export class ConsumerModel {
   readonly queued: Set<number> = new Set();
   /** The messages that have ever had a `-NAK` without a delay. */
   readonly rejected: Set<number> = new Set();
+  /** The messages that had a `-NAK` with a delay. */
+  readonly postponed: Set<number> = new Set();
   /** The documented reasons why a restart may change what this consumer delivers. */
   readonly allowances: Set<Allowance> = new Set();
 

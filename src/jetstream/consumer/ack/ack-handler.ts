@@ -173,7 +173,7 @@ export class AckHandler implements AckConfirmer {
       return this.#isUnknown(sequence);
     }
     if (config.ackPolicy !== "explicit") {
-      this.#acknowledgeSent(sequence, consumerSequence);
+      this.#acknowledgeSent(sequence, this.#floorConsumerAfter(sequence, consumerSequence));
       return isDelivered;
     }
     if (isSampled && this.#samplePercent > 0) {
@@ -181,6 +181,27 @@ export class AckHandler implements AckConfirmer {
     }
     core.acknowledge(sequence);
     return true;
+  }
+
+  /**
+   * Returns the ack floor's consumer sequence once all messages up to this one are acknowledged.
+   * The consumer sequence of a redelivery could be above those of messages that stay pending.
+   */
+  #floorConsumerAfter(sequence: number, consumerSequence: number): number {
+    const { config, ledger } = this.#core;
+    const { pending } = ledger;
+    if (config.ackPolicy !== "all") {
+      return consumerSequence;
+    }
+    if (sequence === ledger.deliveredStream) {
+      return ledger.deliveredConsumer;
+    }
+    const index = pending.firstFrom(sequence);
+    if (index === -1) {
+      return consumerSequence;
+    }
+    const first = pending.consumerSequence(index);
+    return pending.sequence(index) === sequence ? first : Math.min(consumerSequence, first - 1);
   }
 
   /**
@@ -283,7 +304,7 @@ export class AckHandler implements AckConfirmer {
       }
       return;
     }
-    // A redelivery or a lost delivery can move the floor's consumer sequence past that of messages
+    // In a stored or imported state, the floor's consumer sequence can be past that of messages
     // which are still pending.
     const { pending } = ledger;
     for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence;) {
@@ -338,8 +359,8 @@ export class AckHandler implements AckConfirmer {
   }
 
   /**
-   * Handles -NAK: redelivers the message immediately or after the requested delay. Returns whether
-   * it may be confirmed.
+   * Handles -NAK: redelivers the message immediately or after the requested delay. After the last
+   * delivery, it gives up on the message at once. Returns whether it may be confirmed.
    */
   #nak(): boolean {
     const core = this.#core;
@@ -351,10 +372,8 @@ export class AckHandler implements AckConfirmer {
     if (deliveries === 0) {
       core.order?.retry(streamSequence);
     }
-    const isCurrent =
-      consumerSequence > ledger.floorConsumer && consumerSequence <= ledger.deliveredConsumer + 1;
     const index = ledger.pending.find(streamSequence);
-    if (!isCurrent || index === -1) {
+    if (index === -1 || !this.#isCurrent(index, consumerSequence)) {
       return index === -1;
     }
     const argument = this.#argument;
@@ -363,7 +382,12 @@ export class AckHandler implements AckConfirmer {
     if (argument !== "" && delay === null) {
       core.warn(`bad NAK delay value: ${JSON.stringify(argument)}`);
     }
-    if (delay === null) {
+    const isLast = core.isExhausted(index);
+    if (isLast && deliveries < ledger.pending.deliveries(index)) {
+      // The retry that this late -NAK asks for is in progress, and may still succeed.
+      return true;
+    }
+    if (delay === null || isLast) {
       core.redeliver(index);
     } else {
       const wait = ledger.redelivery.waitAfter(ledger.pending.deliveries(index));
@@ -371,6 +395,13 @@ export class AckHandler implements AckConfirmer {
     }
     core.owner.wantPump();
     return true;
+  }
+
+  /** Whether a delivery of this pending message can have had this consumer sequence. */
+  #isCurrent(index: number, consumerSequence: number): boolean {
+    const { pending, floorConsumer, deliveredConsumer } = this.#core.ledger;
+    const lowest = Math.min(floorConsumer + 1, pending.consumerSequence(index));
+    return consumerSequence >= lowest && consumerSequence <= deliveredConsumer + 1;
   }
 
   /**

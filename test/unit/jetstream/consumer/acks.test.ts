@@ -187,6 +187,38 @@ test("ack policy all acknowledges all earlier messages", () => {
   expect(rig.consumer.status().ackFloor).toMatchObject({ streamSequence: 3 });
 });
 
+test("with ack policy all, the acknowledgement of a retry leaves the floor below pending messages", () => {
+  const rig = new ConsumerRig({ ackPolicy: "all" }).start().store(3);
+  const [first, next] = fetched(rig, 3);
+  rig.ack(first, "-NAK");
+  rig.ack(fetched(rig, 1)[0]);
+  expect(rig.consumer.status().ackFloor).toMatchObject({ consumerSequence: 1, streamSequence: 1 });
+  rig.ack(next, "-NAK");
+  expect(streams(fetched(rig, 3))).toEqual([2]);
+});
+
+test("with ack policy all, the late acknowledgement of a given-up retry does not hide a -NAK", () => {
+  const rig = new ConsumerRig({ ackPolicy: "all", maxDeliver: 2 }).start().store(2);
+  const [first, next] = fetched(rig, 2);
+  rig.ack(first, "-NAK");
+  const [last] = fetched(rig, 1);
+  rig.ack(last, "-NAK");
+  rig.ack(last);
+  expect(rig.consumer.status().ackFloor).toMatchObject({ consumerSequence: 1, streamSequence: 1 });
+  rig.ack(next, "-NAK");
+  expect(streams(fetched(rig, 3))).toEqual([2]);
+});
+
+test("a -NAK takes effect although a stored ack floor has passed its consumer sequence", () => {
+  const rig = new ConsumerRig({ ackPolicy: "all" }).start().store(2);
+  const [first, next] = fetched(rig, 2);
+  rig.ack(first, "-NAK");
+  fetched(rig, 1);
+  rig.consumer.logged.ledger.acknowledgeAll(1, 3);
+  rig.ack(next, "-NAK");
+  expect(streams(fetched(rig, 3))).toEqual([2]);
+});
+
 test("ack policy none keeps no messages pending", () => {
   const rig = new ConsumerRig({ ackPolicy: "none" }).start().store(3);
   fetched(rig, 2);
@@ -211,6 +243,35 @@ test("a message is delivered max_deliver times, followed by an advisory", () => 
   expect(streams(fetched(rig, 5))).toEqual([2]);
   expect(rig.consumer.status()).toMatchObject({ ackPending: 1, redelivered: 1 });
 });
+
+test("a delayed -NAK of the last delivery gives up at once, and keeps the job in its queue", () => {
+  const config = { maxDeliver: 2, maxAckPending: 1 };
+  const rig = new ConsumerRig(config, { retention: "workqueue" }).start().store(2);
+  rig.ack(fetched(rig, 1)[0], "-NAK");
+  const [last] = fetched(rig, 1);
+  const waiting = rig.inbox("waiting");
+  rig.pull(waiting, { batch: 1 });
+  rig.ack(last, "-NAK 1h");
+  expect(streams(waiting.take())).toEqual([2]);
+  rig.ack(last, "-NAK 1h");
+  expect(rig.advice.filter(({ subject }) => subject.includes("MAX_DELIVERIES"))).toHaveLength(1);
+  expect(rig.rig.sequences).toEqual([1, 2]);
+});
+
+test.each(["-NAK", "-NAK 1ms", "-NAK 1h"])(
+  "a late %s of an earlier delivery leaves the last delivery its ack wait",
+  (body) => {
+    const rig = new ConsumerRig({ ackWaitNanos: seconds(1), maxDeliver: 2 }).start().store(1);
+    const [first] = fetched(rig, 1);
+    rig.time.advance(1100);
+    fetched(rig, 1);
+    rig.ack(first, body);
+    rig.time.advance(900);
+    expect(rig.consumer.status().ackPending).toBe(1);
+    rig.time.advance(200);
+    expect(rig.consumer.status().ackPending).toBe(0);
+  },
+);
 
 test("a message may still be acknowledged after its last delivery", () => {
   const rig = new ConsumerRig(

@@ -208,7 +208,7 @@ class Life {
     }
     const recent = this.#replies.slice(this.#chance.isOneIn(4) ? 0 : -8);
     const reply = this.#chance.pick(recent);
-    const [, , , , , stream = 0, consumer = 0] = reply.split(".").map(Number);
+    const [, , , , deliveries = 0, stream = 0, consumer = 0] = reply.split(".").map(Number);
     const verb = this.#chance.pick(["", "+ACK", "+ACK", "-NAK", "-NAK", "+WPI", "+TERM"]);
     const isLater = verb === "-NAK" && this.#chance.isOneIn(2);
     const delay = isLater ? 100 + this.#chance.below(40) * 100 : null;
@@ -217,7 +217,7 @@ class Life {
     this.#time.turn();
     if (this.#rules.ackPolicy !== "none") {
       if (verb === "-NAK") {
-        this.#model.nak(stream, consumer, delay);
+        this.#model.nak(stream, deliveries, delay);
       } else if (verb === "+WPI") {
         this.#model.progress(stream);
       } else {

@@ -138,10 +138,16 @@ export class ConsumerModel {
     this.serve();
   }
 
-  ack(sequence: number, consumer: number): void {
+  ack(sequence: number, acknowledged: number): void {
     if (this.rules.ackPolicy === "none" || sequence > this.#position.deliveredStream) {
       return;
     }
+    const later = this.#pending.filter((one) => one.sequence > sequence);
+    const consumer =
+      sequence === this.#position.deliveredStream
+        ? this.#position.deliveredConsumer
+        : (this.#find(sequence)?.consumer ??
+          Math.min(acknowledged, ...later.map((one) => one.consumer - 1)));
     // The last open message takes the ack floor past the later ones, which have been removed.
     const isLastOpen =
       this.#pending.length === 1 &&
@@ -162,14 +168,13 @@ export class ConsumerModel {
     this.serve();
   }
 
-  nak(sequence: number, consumer: number, delayMillis: number | null): void {
+  nak(sequence: number, deliveries: number, delayMillis: number | null): void {
     const waiting = this.#find(sequence);
-    const isTold =
-      consumer > this.#position.floorConsumer && consumer <= this.#position.deliveredConsumer + 1;
-    if (waiting === undefined || !isTold) {
+    const isLast = waiting?.deliveries === this.rules.maxDeliver;
+    if (waiting === undefined || (isLast && deliveries < waiting.deliveries)) {
       return;
     }
-    if (delayMillis === null) {
+    if (delayMillis === null || isLast) {
       this.#again(waiting);
     } else {
       waiting.queued = null;
