@@ -35,7 +35,7 @@ interface S3Request {
   readonly query?: readonly (readonly [name: string, value: string])[];
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
-  /** How much data the request moves, which extends its deadline. */
+  /** The most data that the request may move, which extends its deadline. */
   readonly bytes?: number;
   /** Multiplies the deadline. */
   readonly timeoutFactor?: number;
@@ -77,7 +77,8 @@ export class S3Bucket implements OpenBucket {
    * shows whether it is verified.
    */
   #checksum: "both" | "crc32" | "md5" = "both";
-  #slowdown = 1;
+  /** By method, because a link can be slow in one direction only. */
+  readonly #slowdown: Record<S3Request["method"], number> = { GET: 1, PUT: 1, DELETE: 1 };
   /** The deadline factors of the prefixes whose listing is slow, oldest first. */
   readonly #slowPrefixes: Map<string, number> = new Map();
 
@@ -250,18 +251,17 @@ export class S3Bucket implements OpenBucket {
       }
       const headers = await this.#headersOf(settings, request, url, keys);
       headers.set("accept-encoding", "identity");
-      const transferMillis = bytes * millisPerByte;
-      const timeoutMillis =
-        this.#deps.timeoutMillis * timeoutFactor + transferMillis * this.#slowdown;
+      const transferMillis = bytes * millisPerByte * this.#slowdown[method];
+      const timeoutMillis = this.#deps.timeoutMillis * timeoutFactor + transferMillis;
       const began = clock.monotonicMillis();
       const result = await this.#http.send({ method, url, headers, body, timeoutMillis }, read);
       if (isServiceFailure(result)) {
         return this.#explained(result, keys);
       }
       if (result === timedOut) {
-        this.#slowdown = Math.min(2 * this.#slowdown, maxSlowdown);
-      } else if (clock.monotonicMillis() - began < transferMillis) {
-        this.#slowdown = 1;
+        this.#slowdown[method] = Math.min(2 * this.#slowdown[method], maxSlowdown);
+      } else if (clock.monotonicMillis() - began < movedBytes(request, result) * millisPerByte) {
+        this.#slowdown[method] = 1;
       }
       return result;
     } catch {
@@ -341,6 +341,15 @@ function encryptionHeaders(settings: BucketSettings): Readonly<Record<string, st
 
 function isServiceFailure(result: unknown): result is ServiceFailure {
   return typeof result === "object" && result !== null && "status" in result;
+}
+
+/** A file may be far smaller than the limit of its read, and a failed request proves nothing. */
+function movedBytes({ body }: S3Request, result: unknown): number {
+  if (result instanceof Uint8Array) {
+    return result.length;
+  }
+  const hasFailed = typeof result === "object" && result !== null && "failure" in result;
+  return hasFailed ? 0 : (body?.length ?? 0);
 }
 
 function plain({ failure, reason }: ObjectFailure): ObjectFailure {

@@ -7,6 +7,7 @@ import { DiskError } from "../../../src/base/server-error.ts";
 import { defaultTieredStorageOptions } from "../../../src/config/options/tiered-storage-options.ts";
 import { S3Bucket } from "../../../src/host/s3/s3-bucket.ts";
 import { bucketUrl, stsUrl } from "../../../src/host/s3/s3-endpoints.ts";
+import { HttpRequests, timedOut } from "../../../src/host/s3/s3-http.ts";
 import type { BucketSettings } from "../../../src/ports/object-store.ts";
 import { MockS3, s3Error } from "../../support/mock-s3.ts";
 import { lacks } from "../../support/system-features.ts";
@@ -284,12 +285,51 @@ describe("failures", () => {
       await Bun.sleep(300);
       return new Response("<ListBucketResult/>");
     };
-    const timedOut = { failure: "unreachable", reason: "the request timed out" } as const;
     s3.intercept = slow;
     expect(await client.bucket.list("a/", firstPage)).toEqual(timedOut);
     s3.intercept = ({ url }) => (url.searchParams.has("prefix") ? slow() : null);
     expect(await client.bucket.list("a/", firstPage)).toEqual(timedOut);
     expect(await client.bucket.list("a/", firstPage)).toMatchObject({ objects: [] });
+  });
+
+  test.each([
+    ["a read of a small file", "small"],
+    ["a fast download", "large"],
+  ])("an upload that has timed out keeps its longer deadline after %s", async (_, key) => {
+    using s3 = new MockS3();
+    using client = new Client(s3, {}, 250);
+    using deadlines = spyOn(HttpRequests.prototype, "send");
+    const large = new Uint8Array(2 ** 20);
+    const deadlineOfUpload = async (): Promise<number | undefined> => {
+      await client.bucket.put("upload", large);
+      return deadlines.mock.lastCall?.[0].timeoutMillis;
+    };
+    s3.objects.set("small", bytes).set("large", large);
+    s3.intercept = () => {
+      client.nowMillis++;
+      return null;
+    };
+    deadlines.mockResolvedValueOnce(timedOut);
+    expect(await deadlineOfUpload()).toBe(1250);
+    expect(await client.bucket.get(key, 4 * large.length)).toBeInstanceOf(Uint8Array);
+    expect(await deadlineOfUpload()).toBe(2250);
+    expect(await deadlineOfUpload()).toBe(1250);
+  });
+
+  test("a download that has timed out keeps its longer deadline after a read of a small file", async () => {
+    using s3 = new MockS3();
+    using client = new Client(s3, {}, 250);
+    using deadlines = spyOn(HttpRequests.prototype, "send");
+    s3.objects.set("small", bytes);
+    s3.intercept = () => {
+      client.nowMillis++;
+      return null;
+    };
+    deadlines.mockResolvedValueOnce(timedOut);
+    await client.bucket.getRange("large", 0, 2 ** 20);
+    expect(await client.bucket.get("small", 2 ** 22)).toEqual(bytes);
+    await client.bucket.getRange("large", 0, 2 ** 20);
+    expect(deadlines.mock.lastCall?.[0].timeoutMillis).toBe(2250);
   });
 
   test("a response that never ends is cut off by the size limit or the deadline", async () => {
