@@ -204,20 +204,36 @@ test("a copy that may not write at first does not take the original's place", as
   expect([original.objectKeys, ownerOf(original)]).toEqual([objects, owner]);
 });
 
-test("uploads resume after a restart although the bucket refuses to replace files", async () => {
-  const world = await uploaded(1);
-  const { bucket, cluster } = world;
-  const owner = ownerOf(world);
-  bucket.onRequest = ({ method, key }) =>
-    (method === "put" || method === "delete") && bucket.objects.has(key) ? "denied" : null;
-  await cluster.play(async () => {
-    await cluster.stop(0);
-    cluster.start(0);
-    await world.publish(5);
-    await world.untilRemote(1);
-  });
-  expect(ownerOf(world)).toBe(owner);
-});
+test.each([
+  ["restarts", 1],
+  ["restarts", 3],
+  ["transfers of leadership", 3],
+])(
+  "%s of %i servers fork nothing in a bucket that refuses to replace files",
+  async (how, servers) => {
+    const world = await uploaded(servers);
+    const { bucket, cluster } = world;
+    const owner = ownerOf(world);
+    slowDown(world);
+    bucket.onRequest = ({ method, key }) =>
+      (method === "put" || method === "delete") && bucket.objects.has(key) ? "denied" : null;
+    await cluster.play(async () => {
+      for (let round = 0; round < 5; round++) {
+        if (how === "restarts") {
+          const [at] = world.leader;
+          await cluster.stop(at);
+          cluster.start(at);
+        } else {
+          await world.api("STREAM.LEADER.STEPDOWN.S");
+        }
+        await world.publish(5);
+        await world.untilRemote(servers);
+      }
+    });
+    expect(ownerOf(world)).toBe(owner);
+    expect(bucket.keys("inquiries")).toEqual([]);
+  },
+);
 
 test("a leader that is cut off from its cluster does not make its successor fork", async () => {
   const world = await uploaded(3);

@@ -17,6 +17,11 @@ function noteKey(at: ManifestLocation): string {
   return `${ownerPrefix(at)}stopped`;
 }
 
+/** Takes the note's place in a bucket that refuses to replace files. Each root has its own. */
+function rootNoteKey(at: ManifestLocation, rootKey: string): string {
+  return `${noteKey(at)}-${rootKey.slice(ownerPrefix(at).length)}`;
+}
+
 function claimKey(at: ManifestLocation): string {
   return `${ownerPrefix(at)}claim`;
 }
@@ -31,7 +36,10 @@ export async function writeStopNote(
   at: ManifestLocation,
   rootKey: string,
 ): Promise<void> {
-  await bucket.put(noteKey(at), noteOf(at, rootKey));
+  const note = noteOf(at, rootKey);
+  if ((await bucket.put(noteKey(at), note))?.failure === "rejected") {
+    await bucket.put(rootNoteKey(at, rootKey), note);
+  }
 }
 
 /** Rejects with BucketError. */
@@ -62,7 +70,9 @@ export async function hasOtherUploader(
       return false;
     }
     const note = await readOrEmpty(requests, noteKey(at));
-    const hasStopped = rootKey !== null && equalBytes(note, noteOf(at, rootKey));
+    const hasStopped =
+      rootKey !== null &&
+      (equalBytes(note, noteOf(at, rootKey)) || (await requests.exists(rootNoteKey(at, rootKey))));
     if (hasStopped && (uploaderId === null || (await takeNote(requests, at, note, uploaderId)))) {
       return false;
     }
