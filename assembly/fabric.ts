@@ -263,6 +263,11 @@ export function setTracesParents(account: Account, isOn: u32): void {
   account.tracesParents = isOn;
 }
 
+export function hideMqttSubjects(account: Account): void {
+  account.hidesMqtt = 1;
+  account.generation++;
+}
+
 export function setReportsInterest(account: Account, isOn: u32): void {
   account.reportsInterest = isOn;
 }

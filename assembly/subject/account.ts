@@ -31,6 +31,8 @@ export class Account {
   index: u32;
   /** Messages with a `traceparent` header are traced. */
   tracesParents: u32;
+  /** A wildcard in the first token does not match the subjects under `$MQTT.`. */
+  hidesMqtt: u32;
   /** Interest changes are reported to TypeScript. */
   reportsInterest: u32;
   /** The name used on links, or null until it is set. */

@@ -155,8 +155,25 @@ function firstAt(record: usize): u32 {
   return record == 0 ? 0 : changetype<TrieNode>(record).firstHere;
 }
 
-function walk(root: usize, start: usize, end: usize): void {
-  search(root, start, end, true);
+/** `$MQT` and `T.` as little-endian words. */
+const MQTT_HEAD: u32 = 0x54514d24;
+const MQTT_TAIL: u16 = 0x2e54;
+const MQTT_TOKEN_LENGTH: usize = 5;
+
+/** Like `search`, but for a hidden subject it visits only the patterns that name `$MQTT`. */
+function searchAccount(account: Account, start: usize, length: usize, collects: bool): bool {
+  let root: usize = account.root;
+  let token = start;
+  if (
+    account.hidesMqtt != 0 &&
+    length > MQTT_TOKEN_LENGTH &&
+    load<u32>(start) == MQTT_HEAD &&
+    load<u16>(start, 4) == MQTT_TAIL
+  ) {
+    root = literalChild(root, start, MQTT_TOKEN_LENGTH);
+    token += MQTT_TOKEN_LENGTH + 1;
+  }
+  return root != 0 && search(root, token, start + length, collects);
 }
 
 /** Whether any pattern of the tree matches; the subject has no empty token. */
@@ -314,7 +331,7 @@ function collectAll(
     collectList(entry.first);
   }
   if (account.wildcards > 0 && hasNoEmptyToken(start, length)) {
-    walk(account.root, start, start + length);
+    searchAccount(account, start, length, true);
   }
 }
 
@@ -480,6 +497,6 @@ export function anyInterest(account: Account, start: usize, length: usize): bool
   return (
     account.wildcards > 0 &&
     hasNoEmptyToken(start, length) &&
-    anyPattern(account.root, start, start + length)
+    searchAccount(account, start, length, false)
   );
 }

@@ -343,6 +343,11 @@ export interface Fabric {
    * account.
    */
   setReportsRetained(isOn: boolean): void;
+  /**
+   * From now on, the account's subjects under `$MQTT.` match only the subscriptions, of any kind,
+   * whose first token is `$MQTT`.
+   */
+  hideMqttSubjects(account: AccountIndex): void;
   accountCounters(account: AccountIndex): AccountCounters;
   /** The part of an account's traffic that links of one kind carried. */
   linkCounters(account: AccountIndex, kind: LinkKind): TrafficCounters;

@@ -20,6 +20,7 @@ export interface FabricExports {
   setMqttVersion(slot: number, version: number): void;
   setReportsRetained(isOn: number): void;
   setReceiver(slot: number, subscription: number, receiver: number): void;
+  hideMqttSubjects(account: number): void;
   setTracesParents(account: number, isOn: number): void;
   setReportsInterest(account: number, isOn: number): void;
   takeInterestChange(): number;

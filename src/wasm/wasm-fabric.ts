@@ -176,6 +176,10 @@ export class WasmFabric implements Fabric {
     this.#exports.setTracesParents(this.#account(account) | 0, isOn ? 1 : 0);
   }
 
+  hideMqttSubjects(account: AccountIndex): void {
+    this.#exports.hideMqttSubjects(this.#account(account) | 0);
+  }
+
   #patternSet(patterns: readonly string[]): number {
     const set = this.#exports.newPatternSet();
     if (set === 0) {

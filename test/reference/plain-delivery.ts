@@ -224,7 +224,7 @@ export function writeNoResponders(
     (subscription) =>
       subscription.queue === "" &&
       subscription.account === slot.options.account &&
-      matches(subscription.subject, reply),
+      state.interest.isMatch(subscription, reply),
   );
   if (listener === undefined) {
     return;

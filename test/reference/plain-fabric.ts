@@ -125,6 +125,7 @@ export class PlainFabric implements Fabric {
     assert(!slots.some((slot) => slot.options.account === account), "the account has no slots");
     assert(this.#state.subscriptionCount(account) === 0, "the account has no subscriptions");
     this.#state.interest.feed.closeAccount(account);
+    this.#state.interest.hidingMqtt.delete(account);
     this.#state.gatewayReplies.forgetAccount(account);
     this.#state.accounts.delete(account);
   }
@@ -150,6 +151,11 @@ export class PlainFabric implements Fabric {
 
   setTracesParents(account: AccountIndex, isOn: boolean): void {
     this.#state.account(account).tracesParents = isOn;
+  }
+
+  hideMqttSubjects(account: AccountIndex): void {
+    this.#state.account(account);
+    this.#state.interest.hidingMqtt.add(account);
   }
 
   accountCounters(account: AccountIndex): AccountCounters {

@@ -111,6 +111,7 @@ export class PlainInterest {
   /** References are never reused, so that stale ones are detected. Iteration is oldest first. */
   readonly #all = new Map<SubscriptionRef, PlainSubscription>();
   readonly feed: PlainInterestFeed = new PlainInterestFeed((interest) => this.weightOf(interest));
+  readonly hidingMqtt: Set<AccountIndex> = new Set();
   inserts = 0;
   removes = 0;
   matches = 0;
@@ -191,7 +192,12 @@ export class PlainInterest {
   /** Returns the matching subscriptions, oldest first. */
   match(account: AccountIndex, subject: string): PlainSubscription[] {
     this.matches += 1;
-    return this.ofAccount(account).filter((subscription) => matches(subscription.subject, subject));
+    return this.ofAccount(account).filter((subscription) => this.isMatch(subscription, subject));
+  }
+
+  isMatch({ account, subject: pattern }: PlainSubscription, subject: string): boolean {
+    const isHidden = this.hidingMqtt.has(account) && subject.startsWith("$MQTT.");
+    return matches(pattern, subject) && (!isHidden || pattern.startsWith("$MQTT."));
   }
 }
 

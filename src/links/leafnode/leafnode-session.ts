@@ -331,6 +331,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     if (this.isSpoke && this.own.isClustered && this.peerNegotiatesImports) {
       this.#importGroup = this.own.importGroup();
     }
+    // The hub's MQTT storage sends copies of all messages, whatever the link's deny lists are.
+    if (this.isSpoke) {
+      broker.fabric.hideMqttSubjects(account.index);
+    }
     this.#openLink();
     this.account = account;
     this.#compile(account);

@@ -77,12 +77,12 @@ test.each([
 });
 
 /** Starts a hub whose user ops has these permissions, and a leaf node without JetStream. */
-async function hubAndLeaf(permissions: object, leaf: string): Promise<MqttWorld> {
+async function hubAndLeaf(permissions: object, leaf: string, listener = ""): Promise<MqttWorld> {
   const hub = `leafnodes { port: 7422 }\njetstream { domain: hub }
     authorization { users: [{ user: device, password: device }
       { user: ops, password: ops, permissions: ${JSON.stringify(permissions)} }] }`;
   const world = await MqttWorld.start("one server", "", hub);
-  const remote = `leafnodes { remotes: [{ url: "nats://ops:ops@${ip(0)}:7422" }] }`;
+  const remote = `leafnodes { remotes: [{ url: "nats://ops:ops@${ip(0)}:7422" }], ${listener} }`;
   world.servers.start(1, `${remote}\n${leaf}`);
   await world.run(2000);
   return world;
@@ -98,6 +98,38 @@ describe("a leaf node without JetStream, whose hub user has a deny list,", () =>
     const lock = await world.connect("lock", { user: "device" }, 0);
     await world.say(lock, publishPacket("open/door", "payload-open", { qos: 1 }));
     expect(app.take()).toEqual([expect.stringContaining("payload-open")]);
+  });
+
+  test.each([
+    [0, ["open.door"]],
+    [1, ["open.door", "private.door"]],
+  ])("hides the copies of a message from server %d from wildcards", async (at, expected) => {
+    const world = await hubAndLeaf({ subscribe }, "mqtt { port: 1883, js_domain: hub }");
+    await world.connect("lamp", { expiry: 60 }, 1);
+    const seen = await overheard(world, world.servers.client(1), at, "device");
+    expect([...seen.open, ...seen.private]).toEqual(expected);
+  });
+
+  test("passes the copies to a subscriber that names them", async () => {
+    const world = await hubAndLeaf({ subscribe }, "mqtt { port: 1883, js_domain: hub }");
+    const lamp = await world.connect("lamp", {}, 1);
+    const subjects: string[] = [];
+    world.servers.client(1).subscribe("$MQTT.rmsgs.>", ({ subject }) => subjects.push(subject));
+    await world.run();
+    await world.say(lamp, publishPacket("open/door", "shut", { retain: true }));
+    expect(subjects).toEqual(["$MQTT.rmsgs.open.door"]);
+  });
+
+  test("passes no copy to a wildcard subscriber on its own leaf node", async () => {
+    const leaf = "mqtt { port: 1883, js_domain: hub }";
+    const world = await hubAndLeaf({ subscribe }, leaf, "port: 7422");
+    world.servers.start(2, `leafnodes { remotes: [{ url: "nats://${ip(1)}:7422" }] }`);
+    await world.connect("lamp", { expiry: 60 }, 1);
+    await world.run(2000);
+    expect(await overheard(world, world.servers.client(2), 0, "device")).toEqual({
+      private: [],
+      open: ["open.door"],
+    });
   });
 
   test("gets no copy for a wildcard subscriber", async () => {
