@@ -1,7 +1,7 @@
 # docker build -f deploy/Dockerfile --build-arg MIDGE_COMMIT=$(git rev-parse HEAD) -t midge .
 # For the builder's own architecture, the executable is compiled ahead of time. For another one, it
 # is cross-compiled with a JIT compiler, so that Bun does not run under emulation.
-FROM --platform=$BUILDPLATFORM oven/bun:1.4.5 AS build
+FROM --platform=$BUILDPLATFORM oven/bun:1.5.0 AS build
 ARG TARGETARCH
 ARG MIDGE_COMMIT
 WORKDIR /midge

@@ -13,7 +13,6 @@ import { commitDefinition } from "../src/host/build-commit.ts";
 import {
   canCompileAheadOfTime,
   executableName,
-  installCompiler,
   installRuntime,
   ownTarget,
   targetNamed,
@@ -21,38 +20,76 @@ import {
 
 const root: string = resolve(import.meta.dir, "..");
 
-function aheadOfTimeCommand(target: string, emulator: string | undefined): readonly string[] {
-  return [
-    ...(emulator === undefined ? [] : [emulator]),
-    installCompiler(target),
-    "build",
-    "--aot",
-    // The server parses untrusted input, so it keeps the bounds checks that the compiler believes
-    // unnecessary.
-    "--aot-harden=bounds-checks",
-    // Keeps BUN_OPTIONS=--preload working, and the runtime's modules that only the source text of a
-    // worker uses.
-    "--compile-inspector",
-    "--define=midgeIsAheadOfTime=true",
-  ];
+/**
+ * The parts of Bun that Midge never uses. Bun finds none of them itself: it cannot see what
+ * bun:ffi and the inspector will run, and analyses only code that it compiles ahead of time.
+ */
+const unusedFeatures: Bun.Build.TrimFeature[] = [
+  "archive",
+  "bundler",
+  "color",
+  "cron",
+  "csrf",
+  "diff",
+  "fs-router",
+  "html-rewriter",
+  "http3",
+  "image",
+  "intl-segmenter",
+  "json5",
+  "macros",
+  "markdown",
+  "redis",
+  "s3",
+  "secrets",
+  "shell",
+  "sql",
+  "sqlite",
+  "terminal",
+  "test",
+  "toml",
+  "webview",
+  "yaml",
+];
+
+/** The settings of `Bun.build` that differ between the kinds of executable. */
+interface Build extends Omit<Bun.BuildConfig, "entrypoints"> {
+  readonly compile: Bun.CompileBuildOptions;
 }
 
-function jitCommand(target: string | null): readonly string[] {
-  const platform =
-    target === null
-      ? []
-      : [`--target=bun-${target}`, `--compile-executable-path=${installRuntime(target)}`];
-  return [
-    process.execPath,
-    "build",
-    ...platform,
-    "--minify",
-    "--bytecode",
+const aheadOfTimeBuild: Build = {
+  define: { midgeIsAheadOfTime: "true" },
+  compile: {
+    aot: true,
+    // The server parses untrusted input, so it keeps the bounds checks that the compiler believes
+    // unnecessary.
+    aotHarden: ["bounds-checks"],
+    // Keeps BUN_OPTIONS=--preload working, and the runtime's modules that only the source text of a
+    // worker uses.
+    inspector: true,
+    // Using another locale would end the process. On Linux, Bun's default is always en-US.
+    trim: { remove: unusedFeatures, locales: ["en", "en-GB", "en-US"] },
+  },
+};
+
+function jitBuild(target: string | null): Build {
+  const platform = target !== null && {
+    target: `bun-${target}` as Bun.Build.CompileTarget,
+    executablePath: installRuntime(target),
+  };
+  return {
+    minify: true,
+    bytecode: true,
     // Code behind import() or require() is then linked only when it is used.
-    "--splitting",
-    "--format=esm",
-    "--sourcemap",
-  ];
+    splitting: true,
+    format: "esm",
+    sourcemap: "linked",
+    compile: { ...platform, trim: { remove: unusedFeatures } },
+  };
+}
+
+function withOptions(settings: Build, options: Bun.CompileBuildOptions): Build {
+  return { ...settings, compile: { ...settings.compile, ...options } };
 }
 
 interface CompileOptions {
@@ -68,20 +105,23 @@ export function compile(
   { jit, ordered, emulator }: CompileOptions = {},
 ): void {
   const platform = target ?? ownTarget();
-  const isAheadOfTime = !jit && canCompileAheadOfTime(platform, emulator !== undefined);
-  const command = isAheadOfTime ? aheadOfTimeCommand(platform, emulator) : jitCommand(target);
-  if (ordered && isAheadOfTime && platform === ownTarget()) {
-    buildOrdered(command, platform, path);
+  if (jit || !canCompileAheadOfTime(platform, emulator !== undefined)) {
+    build([process.execPath], jitBuild(target), platform, path);
+    return;
+  }
+  const bun = emulator === undefined ? [process.execPath] : [emulator, installRuntime(platform)];
+  if (ordered && platform === ownTarget()) {
+    buildOrdered(bun, platform, path);
   } else {
-    build(command, platform, path);
+    build(bun, aheadOfTimeBuild, platform, path);
   }
 }
 
-function buildOrdered(command: readonly string[], platform: string, path: string): void {
+function buildOrdered(bun: readonly string[], platform: string, path: string): void {
   const directory = mkdtempSync(join(root, "build", "order-"));
   try {
     const recording = join(directory, "midge");
-    build([...command, "--aot-record-order"], platform, recording);
+    build(bun, withOptions(aheadOfTimeBuild, { aotRecordOrder: true }), platform, recording);
     const run = Bun.spawnSync([process.execPath, "scripts/record-order.ts", recording, directory], {
       cwd: root,
       stdio: ["ignore", "pipe", 2],
@@ -89,32 +129,29 @@ function buildOrdered(command: readonly string[], platform: string, path: string
     if (!run.success) {
       throw new Error("recording the order of the code failed");
     }
-    build([...command, `--aot-order=${run.stdout.toString()}`], platform, path);
+    const aotOrder = run.stdout.toString().split(",");
+    build(bun, withOptions(aheadOfTimeBuild, { aotOrder }), platform, path);
   } finally {
     rmSync(directory, { recursive: true });
   }
 }
 
-function build(command: readonly string[], platform: string, path: string): void {
+/** `bun` is the command that runs the compiler. */
+function build(bun: readonly string[], settings: Build, platform: string, path: string): void {
   // Build in a temporary directory and then rename, because a running executable cannot be
   // overwritten.
   const directory = join(dirname(path), `.aside-${process.pid}`);
   const aside = join(directory, executableName("midge", platform));
   mkdirSync(directory, { recursive: true });
-  const done = Bun.spawnSync(
-    [
-      ...command,
-      "--compile",
-      `--define=midgeCommit=${commitDefinition().midgeCommit}`,
-      // Files in the working directory must not change the program's behaviour.
-      "--no-compile-autoload-dotenv",
-      "--no-compile-autoload-bunfig",
-      "src/cli/executable.ts",
-      "--outfile",
-      aside,
-    ],
-    { cwd: root, stdio: ["ignore", 2, 2] },
-  );
+  const config: Bun.BuildConfig = {
+    // Files in the working directory must not change the program's behaviour.
+    ...withOptions(settings, { outfile: aside, autoloadDotenv: false, autoloadBunfig: false }),
+    entrypoints: ["src/cli/executable.ts"],
+    define: { ...settings.define, ...commitDefinition() },
+  };
+  // The list of removed features has no command-line flag.
+  const script = `await Bun.build(${JSON.stringify(config)})`;
+  const done = Bun.spawnSync([...bun, "--eval", script], { cwd: root, stdio: ["ignore", 2, 2] });
   if (done.success) {
     renameSync(aside, path);
   }

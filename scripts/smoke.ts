@@ -59,7 +59,7 @@ async function eventually<T>(what: string, look: () => T | null): Promise<T> {
   throw new Error(`${what} did not come within ${timeoutMillis} ms`);
 }
 
-function run(...args: string[]): { code: number; out: string; err: string } {
+function run(...args: string[]): { code: number | null; out: string; err: string } {
   const done = Bun.spawnSync([...runner, program, ...args], {
     cwd: directory,
     timeout: timeoutMillis,

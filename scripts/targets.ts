@@ -1,4 +1,4 @@
-// Lists the platforms that the executable is built for, and installs Bun's runtime or compiler for
+// Lists the platforms that the executable is built for, and installs Bun's runtime for
 // each from the configured npm registry.
 
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
@@ -18,6 +18,14 @@ export const targets: readonly string[] = [
 
 /** The platforms on which the tests run against an executable that was compiled ahead of time. */
 const aheadOfTimeTargets: readonly string[] = ["linux-x64", "linux-arm64"];
+
+/**
+ * The ahead-of-time compiler cannot cross-compile, so it runs on the target itself or in an
+ * emulator.
+ */
+export function canCompileAheadOfTime(target: string, hasEmulator: boolean): boolean {
+  return aheadOfTimeTargets.includes(target) && (hasEmulator || target === ownTarget());
+}
 
 /** The target of this machine. */
 export function ownTarget(): string {
@@ -49,35 +57,11 @@ export function targetNamed(text: string): string {
  * verifies the checksum in bun.lock.
  */
 export function installRuntime(target: string): string {
-  return installBun(root, target, join(root, "build", "runtimes", target));
-}
-
-/** That compiler cannot cross-compile, so it runs on the target itself or in an emulator. */
-export function canCompileAheadOfTime(target: string, hasEmulator: boolean): boolean {
-  return aheadOfTimeTargets.includes(target) && (hasEmulator || target === ownTarget());
-}
-
-/**
- * Returns the path of the Bun release that scripts/compiler names. It is large, so it is not a
- * dependency of the project.
- */
-export function installCompiler(target: string): string {
-  const project = join(root, "scripts", "compiler");
-  return installBun(project, target, join(root, "build", "compiler"));
-}
-
-/**
- * Installs the dependencies of `project` for the target in `directory`, and returns the path of Bun
- * among them.
- */
-function installBun(project: string, target: string, directory: string): string {
+  const directory = join(root, "build", "runtimes", target);
   mkdirSync(directory, { recursive: true });
-  const files = [
-    join(project, "package.json"),
-    join(project, "bun.lock"),
-    join(root, "bunfig.toml"),
-    join(root, ".npmrc"),
-  ];
+  const files = ["package.json", "bun.lock", "bunfig.toml", ".npmrc"].map((file) =>
+    join(root, file),
+  );
   for (const path of files.filter(existsSync)) {
     copyFileSync(path, join(directory, basename(path)));
   }

@@ -19,6 +19,7 @@ import { BunHttpClient } from "./network/bun-http-client.ts";
 import { BunNetwork } from "./network/bun-network.ts";
 import { openPipe } from "./network/in-process-network.ts";
 import { loadJoseKeys, loadS3Bucket, loadWebsockets } from "./on-demand.ts";
+import { requireSupportedRuntime } from "./runtime-version.ts";
 import { BunTls } from "./tls/bun-tls.ts";
 import { checksumModule, compressionModule, fabricModule } from "./wasm-modules.ts";
 import { WasmS2 } from "./wasm-s2.ts";
@@ -61,6 +62,7 @@ export class BunHost implements Host {
    * executable.
    */
   constructor(nameFromSource?: string) {
+    requireSupportedRuntime();
     this.process = new BunProcess(nameFromSource);
     this.fabricBytes = fabricBytesFor(this.process.memoryBytes);
     const { pid, executableName: program, hostName: machine } = this.process;

@@ -2,6 +2,7 @@
 // move, and what will differ afterwards.
 
 import { messageOrRethrow } from "../base/server-error.ts";
+import { compareText } from "../base/text.ts";
 import { fieldsIn } from "../client/account-survey.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
@@ -268,7 +269,7 @@ async function planStream(context: PlanContext, pair: StreamPair): Promise<Plann
   if (errors.length > 0) {
     return { ...planned, errors };
   }
-  const sorted = consumers.toSorted((one, other) => one.name.localeCompare(other.name));
+  const sorted = consumers.toSorted((one, other) => compareText(one.name, other.name));
   const differences = [
     ...(await streamDifferences(context, stream, planned.newestSourced)),
     ...sorted.flatMap((consumer) => consumerDifferences(target, stream, consumer)),

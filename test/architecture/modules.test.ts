@@ -32,7 +32,7 @@ function copyOfProject(name: string): string {
   return copy;
 }
 
-function setUp(copy: string): { readonly code: number; readonly said: string } {
+function setUp(copy: string): { readonly code: number | null; readonly said: string } {
   const done = Bun.spawnSync([process.execPath, "scripts/setup.ts"], { cwd: copy, stderr: "pipe" });
   return { code: done.exitCode, said: done.stderr.toString() };
 }

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 
-function run(words: readonly string[], settings = {}): { code: number; text: string } {
+function run(words: readonly string[], settings = {}): { code: number | null; text: string } {
   const env = { ...process.env, MIDGE_SEED: "", MIDGE_FIRST_SEED: "", ...settings };
   const done = Bun.spawnSync([process.execPath, ...words], { cwd: import.meta.dir, env });
   return { code: done.exitCode, text: `${done.stdout}${done.stderr}` };

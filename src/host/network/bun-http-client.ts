@@ -12,7 +12,7 @@ import type {
 } from "../../ports/http-client.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
 import { occupyingThread } from "../shared-pool.ts";
-import { tlsOptions, tlsVersions } from "../tls/bun-tls-context.ts";
+import { tlsOptions } from "../tls/bun-tls-context.ts";
 import { hostNameError } from "../tls/certificate-names.ts";
 import { proxyFor } from "./proxy-rules.ts";
 import { bodyWithin } from "./response-body.ts";
@@ -81,7 +81,7 @@ export class BunHttpClient implements HttpClient {
 export function fetchSession(settings: TlsSettings): Bun.FetchSession {
   const tls = {
     ...tlsOptions(settings),
-    minVersion: tlsVersions[settings.minVersion],
+    minVersion: `TLSv${settings.minVersion}` as const,
     rejectUnauthorized: settings.verifiesPeer,
     ...(settings.verifiesPeer ? { checkServerIdentity } : {}),
   };

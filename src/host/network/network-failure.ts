@@ -21,10 +21,9 @@ const words: Readonly<Record<string, string>> = {
 const notFound: ReadonlySet<string> = new Set(["ENOTFOUND", "DNS_ENOTFOUND", "ENODATA"]);
 
 export function listenFailure(host: string, port: number, cause: unknown): NetworkError {
-  const code = cause instanceof Error && "code" in cause ? String(cause.code) : "undefined";
+  const code = cause instanceof Error && "code" in cause ? String(cause.code) : "EINVAL";
   const where = addressOf(host, port);
-  if (code === "undefined" || notFound.has(code)) {
-    // Bun 1.4 gives no code when the name has no address.
+  if (notFound.has(code)) {
     return new NetworkError("ENOTFOUND", `listen tcp: lookup ${host}: no such host`, cause);
   }
   if (code === "ERR_OUT_OF_RANGE") {

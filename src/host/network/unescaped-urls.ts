@@ -6,11 +6,6 @@ import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
-/**
- * Bun closes a connection whose first request it has not parsed after 8 to 12 seconds, whatever
- * the server's timeouts are. In Bun 1.4, beginning the tunnel again restarts that timer.
- */
-const tunnelRenewalMillis = 2000;
 const lineFeed = 0x0a;
 const unescapedRequestLine = /^[A-Z]+ [!-~]*[\x80-\xff]/;
 
@@ -48,11 +43,6 @@ function keyOf(owner: object, name: string): symbol | string {
  * these members.
  */
 function beginTunnel(socket: Socket): boolean {
-  return leaveHttp(socket) || upgradeToTunnel(socket);
-}
-
-/** This is for Bun 1.5, on which the Linux executable runs. */
-function leaveHttp(socket: Socket): boolean {
   const handleKey = keyOf(socket, "handle");
   if (!Reflect.get(socket, handleKey)?.leaveHttp?.(true)) {
     return false;
@@ -62,28 +52,6 @@ function leaveHttp(socket: Socket): boolean {
   // The handle reports no close any more, so the server would keep the socket forever.
   const server = Object(Reflect.get(socket, "server"));
   server[keyOf(server, "http.server.trackedConnections")]?.delete(socket);
-  return true;
-}
-
-/** This is for Bun 1.4. */
-function upgradeToTunnel(socket: Socket): boolean {
-  const handle = Reflect.get(socket, keyOf(socket, "handle"));
-  const enableStreaming = Reflect.get(socket, keyOf(socket, "kEnableStreaming"));
-  const methods = [enableStreaming, handle?.upgradeToTunnel, handle?.readStart, handle?.readStop];
-  if (methods.some((method) => typeof method !== "function")) {
-    return false;
-  }
-  enableStreaming.call(socket, true);
-  handle.upgradeToTunnel(false);
-  const renewal = setInterval(() => {
-    // The timer restarts only while the socket is being read.
-    handle.readStart();
-    handle.upgradeToTunnel(false);
-    if (socket.readableLength >= socket.readableHighWaterMark) {
-      handle.readStop();
-    }
-  }, tunnelRenewalMillis);
-  socket.once("close", () => clearInterval(renewal));
   return true;
 }
 

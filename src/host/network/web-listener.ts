@@ -6,7 +6,6 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { SecureContextOptions } from "node:tls";
-import { required } from "../../base/assert.ts";
 import type {
   HttpAddress,
   HttpsSettings,
@@ -18,7 +17,7 @@ import type {
 import type { TlsSettings } from "../../ports/tls.ts";
 import { loneClient } from "../disk/lone-client.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
-import { httpsOptions, namedCertificates } from "../tls/https-options.ts";
+import { namedCertificates } from "../tls/https-options.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
@@ -124,17 +123,10 @@ function createServer(tls: HttpsSettings | null): Server {
   const [first, ...others] = tls;
   const https = process.getBuiltinModule("node:https");
   const server = https.createServer({ ...serverOptions, ...nodeOptions(first) });
-  if (others.length === 0) {
-    return server;
-  }
-  if (typeof server.addContext === "function") {
+  if (others.length > 0) {
     for (const { serverName, settings } of namedCertificates(tls)) {
       server.addContext(serverName, nodeOptions(settings));
     }
-  } else {
-    // Before 1.5, Bun's node:https selects no certificate, but passes this property to Bun.serve.
-    const key = Object.getOwnPropertySymbols(server).find((one) => one.description === "tls");
-    Reflect.set(server, required(key, "the TLS options of node:https"), httpsOptions(tls));
   }
   return server;
 }

@@ -10,12 +10,6 @@ import { isForHost } from "./certificate-names.ts";
 import { allowsUsage } from "./extended-key-usage.ts";
 import { authoritiesOf, trustedPem } from "./trusted-authorities.ts";
 
-/** The version numbers on the wire. */
-export const tlsVersions: Readonly<Record<TlsSettings["minVersion"], number>> = {
-  "1.2": 0x0303,
-  "1.3": 0x0304,
-};
-
 const contexts: WeakMap<TlsSettings, unknown> = new WeakMap();
 const invalidCa = "failed to parse root ca certificate";
 

@@ -5,7 +5,6 @@ import { X509Certificate } from "node:crypto";
 import { dnsNamesIn, matchesHostName } from "../../formats/alternative-names.ts";
 import type { HttpsSettings } from "../../ports/http.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
-import { tlsVersions } from "./bun-tls-context.ts";
 
 /** Bun rejects an empty name, and gives `*` a meaning in every label. */
 const selectableName = /^(?:\*\.)?[\w-][\w.-]*$/;
@@ -42,7 +41,7 @@ function optionsOf({ certificate, key, minVersion, ciphers = [] }: TlsSettings):
   return {
     cert: certificate,
     key,
-    minVersion: tlsVersions[minVersion],
+    minVersion: `TLSv${minVersion}`,
     ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
   };
 }

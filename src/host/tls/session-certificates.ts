@@ -1,5 +1,5 @@
-// Reads the certificates that a peer sent after its own from BoringSSL's serialized session. From
-// Bun 1.5, `getPeerCertificate` reports only one issuer of each certificate, although the peer may
+// Reads the certificates that a peer sent after its own from BoringSSL's serialized session.
+// `getPeerCertificate` reports only one issuer of each certificate, although the peer may
 // have sent an expired one before its renewal.
 
 /** `certChain [19]` in the SSLSession structure, which ssl_asn1.cc defines. */

@@ -13,7 +13,7 @@ const unlisted: readonly string[] = [
   "bench/workloads/replicated-floor.ts",
 ];
 
-function bench(...args: string[]): { exitCode: number; text: string } {
+function bench(...args: string[]): { exitCode: number | null; text: string } {
   const done = Bun.spawnSync([process.execPath, "bench/main.ts", ...args], { cwd: root });
   return { exitCode: done.exitCode, text: `${done.stdout}${done.stderr}` };
 }

@@ -27,7 +27,7 @@ afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-function run(...args: string[]): { code: number; out: string; err: string } {
+function run(...args: string[]): { code: number | null; out: string; err: string } {
   const done = Bun.spawnSync([process.execPath, main, ...args], { cwd: directory });
   return { code: done.exitCode, out: done.stdout.toString(), err: done.stderr.toString() };
 }

@@ -70,3 +70,15 @@ test.skipIf(lacks("127.0.0.2"))(
     expect(await get(known, misnamed, http)).toStartWith("failed: x509: ");
   },
 );
+
+test("the client refuses a server below its minimum version of TLS", async () => {
+  const tls = { cert: server.certificate, key: server.key, maxVersion: "TLSv1.2" } as const;
+  await using old = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    tls,
+    fetch: () => new Response("old"),
+  });
+  expect(await get(known, old)).toBe("old");
+  expect(await get({ ...known, minVersion: "1.3" }, old)).toStartWith("failed: ");
+});

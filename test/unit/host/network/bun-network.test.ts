@@ -247,7 +247,7 @@ describe("an exception in our code ends the process, even during the program's t
       void fetch("http://127.0.0.1:" + port);`,
     ],
   ];
-  const run = (body: string): { code: number; text: string } => {
+  const run = (body: string): { code: number | null; text: string } => {
     const program = `
       import { BunHost } from ${host};
       const host = new BunHost();
