@@ -9,6 +9,11 @@ export function nearestWord(word: string, known: readonly string[]): string | nu
   let nearest: string | null = null;
   let min = Math.floor((plain.length + 1) / 3) + 1;
   for (const candidate of known) {
+    // The distance is at least the difference of the lengths. Computing it takes memory in
+    // proportion to their product.
+    if (Math.abs(plain.length - candidate.length) >= min) {
+      continue;
+    }
     const distance = editDistance(plain, plainOf(candidate)).steps;
     if (distance < min) {
       nearest = candidate;

@@ -15,3 +15,13 @@ test("an unrelated word has no match", () => {
     expect(nearestWord(word, known), word).toBeNull();
   }
 });
+
+// A table of distances for these would take gigabytes.
+test("a word of megabytes has no match", () => {
+  expect(nearestWord("k".repeat(3_000_000), ["k".repeat(1000), ...known])).toBeNull();
+});
+
+test("a word that is longer or shorter by the largest allowed distance still matches", () => {
+  expect(nearestWord("store_dir1234", known)).toBe("store_dir");
+  expect(nearestWord("store_d", known)).toBe("store_dir");
+});
