@@ -3,9 +3,18 @@
 
 import { sameValue } from "../config/diff/same-value.ts";
 import type { PermissionOptions, SubjectLists } from "../config/options/user-options.ts";
-import { collide, intersection } from "../subjects/overlap.ts";
+import { ListIndex } from "../subjects/list-index.ts";
+import { intersection } from "../subjects/overlap.ts";
 import { parseQueuePattern, type QueuePattern } from "../subjects/subscribe-rules.ts";
 import { publishAllow } from "./permissions.ts";
+
+/**
+ * Two lists of wildcards can have an intersection for each pair of their entries. Beyond this many
+ * more than one for each entry, further subjects stay denied until the password has been checked.
+ */
+const maxExtraIntersections = 4096;
+
+const bySubject: ListIndex<QueuePattern> = new ListIndex(({ subject }) => subject);
 
 /** The results by new and then by former set. All connections of a user share these objects. */
 const results = new WeakMap<PermissionOptions, WeakMap<PermissionOptions, PermissionOptions>>();
@@ -73,9 +82,10 @@ function commonLists(former: SubjectLists, next: SubjectLists): SubjectLists {
   const before = new Set(former.allow);
   const allow = next.allow.filter((entry) => before.has(entry));
   const added = patternsOf(next.allow.filter((entry) => !before.has(entry)));
+  const maxLength = former.allow.length + next.allow.length + maxExtraIntersections;
   for (const other of added.length === 0 ? [] : patternsOf(former.allow)) {
-    for (const one of added) {
-      const entry = collide(one.subject, other.subject) ? commonEntry(one, other) : null;
+    for (const one of allow.length < maxLength ? bySubject.candidates(added, other.subject) : []) {
+      const entry = commonEntry(one, other);
       if (entry !== null) {
         allow.push(entry);
       }

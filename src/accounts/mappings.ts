@@ -5,7 +5,8 @@ import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { MappingDestination, MappingOptions } from "../config/options/options.ts";
 import type { Random } from "../ports/random.ts";
-import { isSubset } from "../subjects/overlap.ts";
+import { ListIndex } from "../subjects/list-index.ts";
+import { collide, isSubset } from "../subjects/overlap.ts";
 import { PatternTrie } from "../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
 import { tokensOf } from "../subjects/tokens.ts";
@@ -27,6 +28,8 @@ interface Mapping {
   readonly everywhere: readonly Choice[];
   readonly inCluster: ReadonlyMap<string, readonly Choice[]>;
 }
+
+const sourceIndex: ListIndex<Mapping> = new ListIndex(({ source }) => source);
 
 export class Mappings {
   readonly #mappings: readonly Mapping[];
@@ -109,7 +112,9 @@ export class Mappings {
    * no such single transform.
    */
   fixedTransformOf(pattern: string): SubjectTransform | null {
-    const first = this.#firstOf(this.#positions.colliding(pattern));
+    const first = sourceIndex
+      .candidates(this.#mappings, pattern)
+      .find(({ source }) => collide(source, pattern));
     if (first === undefined || !isSubset(pattern, first.source) || first.inCluster.size > 0) {
       return null;
     }

@@ -2,11 +2,17 @@
 // stream gets its added subjects and sources last, a moved subject stays in its former stream until
 // then, and the consumers of an interest stream give up subjects only afterwards.
 
-import { commonSubjects, coversAll, shareSubjects } from "../config/subject-lists.ts";
+import {
+  commonSubjects,
+  coversAll,
+  overlapEachOther,
+  shareSubjects,
+  widestOf,
+} from "../config/subject-lists.ts";
 import type { Change } from "./comparison.ts";
 import { differencesOf } from "./differences.ts";
 import { integerIn } from "./field-kinds.ts";
-import { definedSubjectsOf, movesIn, type SubjectMove, widestOf } from "./subject-moves.ts";
+import { definedSubjectsOf, movesIn, type SubjectMove } from "./subject-moves.ts";
 import { filtersOf, textsIn } from "./update-rules.ts";
 
 export type Update = Extract<Change, { readonly kind: "different" }>;
@@ -116,10 +122,7 @@ export function wideningOf(change: Update): Update | null {
   if (coversAll(former, wanted)) {
     return null;
   }
-  if (
-    coversAll(wanted, former) ||
-    both.some((one, at) => shareSubjects(both.slice(at + 1), [one]))
-  ) {
+  if (coversAll(wanted, former) || overlapEachOther(both)) {
     return change;
   }
   const given = { ...change.definition.given, filter_subject: "", filter_subjects: both };

@@ -4,7 +4,7 @@
 
 import type { Result } from "../base/result.ts";
 import type { ApiFailure } from "../client/api-request.ts";
-import { commonSubjects, coversAll, shareSubjects } from "../config/subject-lists.ts";
+import { commonSubjects, coversAll, shareSubjects, widestOf } from "../config/subject-lists.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
@@ -148,14 +148,6 @@ export function mayDiscardReturned(
     const hasInterest = retention === "interest" && originsIn(change.config).includes(stream);
     return hasInterest && change.differences.some(({ risk }) => risk === risks.discards);
   });
-}
-
-/** The server rejects a stream in which one subject covers another. */
-export function widestOf(subjects: readonly string[]): readonly string[] {
-  const distinct = [...new Set(subjects)];
-  return distinct.filter(
-    (subject) => !distinct.some((other) => other !== subject && coversAll([other], [subject])),
-  );
 }
 
 function setsSubjects(change: Change): boolean {

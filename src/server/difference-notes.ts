@@ -9,7 +9,7 @@ import { type ConfigDiagnostic, diagnosticAt } from "../config/report/diagnostic
 import { itemsIn, nodeOf } from "../config/report/warnings.ts";
 import type { ConfigEntries, ConfigNode } from "../config/syntax/tree.ts";
 import { goQuote } from "../formats/go-quote.ts";
-import { collide, isSubset } from "../subjects/overlap.ts";
+import { coveringIn, overlappingIn } from "../subjects/pattern-lists.ts";
 import { subjectsOfEntries } from "../subjects/subscribe-rules.ts";
 import { anyTail, anyToken, tokensOf } from "../subjects/tokens.ts";
 
@@ -47,7 +47,7 @@ function* ofLinks({ cluster, leafnodes }: Options, entries: ConfigEntries): Iter
 
 function* ofRemote(remote: LeafnodeRemote, node: ConfigNode | null): Iterable<Note> {
   const { denyImports, denyExports, urls, compression } = remote;
-  const exported = denyImports.filter((one) => !denyExports.some((other) => isSubset(one, other)));
+  const exported = denyImports.filter((one) => coveringIn(denyExports, one).length === 0);
   const isSendingAll =
     denyExports.length === 0 && nodeOf(node, "deny_exports deny_export") !== null;
   if (exported.length > 0 && !isSendingAll) {
@@ -99,8 +99,7 @@ function* ofAllowLists(options: Options, entries: ConfigEntries): Iterable<Note>
 function narrowerEntry(allow: readonly string[]): string | undefined {
   const subjects = subjectsOfEntries(allow);
   return subjects.find(
-    (one) =>
-      tokensOf(one).at(-1) === anyToken && !subjects.some((other) => isSubset(widened(one), other)),
+    (one) => tokensOf(one).at(-1) === anyToken && coveringIn(subjects, widened(one)).length === 0,
   );
 }
 
@@ -112,8 +111,9 @@ function* ofMappedImports(accounts: Iterable<Account>, entries: ConfigEntries): 
   for (const { name, mappings, streamImports, importsAndExports } of accounts) {
     // A mapping that applies replaces the import.
     const unmapped = streamImports.filter((one, at) => one === importsAndExports.streamImports[at]);
+    const { sources } = mappings;
     for (const { to } of unmapped) {
-      const source = mappings.sources.find((one) => collide(one, to));
+      const [source] = overlappingIn(sources, to);
       if (source !== undefined) {
         const reason = `unlike on nats-server, the mapping of ${goQuote(source)} does not apply to the stream import ${goQuote(to)}: map the subject in the exporting account, or with the import's "to"`;
         yield [nodeOf(entries, "accounts", name, "mappings maps"), reason];

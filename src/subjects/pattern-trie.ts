@@ -3,20 +3,11 @@
 // traversal is iterative, because a subject may have any number of tokens.
 
 import { collide } from "./overlap.ts";
+import { OverlapBudget } from "./overlap-budget.ts";
+import { type PatternNode as Node, reachesFurther } from "./pattern-node.ts";
 import { isValidSubscription } from "./subject.ts";
 import { anyTail, anyToken, tokensOf } from "./tokens.ts";
-
-/** An empty collection is always null. */
-interface Node<Value = unknown> {
-  /** Children by literal token. */
-  literals: Map<string, Node<Value>> | null;
-  /** The child for a `*` token. */
-  any: Node<Value> | null;
-  /** The values of the patterns that end with `>` after this node. */
-  tails: Value[] | null;
-  /** The values of the patterns that end at this node. */
-  ends: Value[] | null;
-}
+import { relate, relatesToItself } from "./trie-relation.ts";
 
 /** A stack of the branches that a search has yet to visit. */
 interface Branch<Value> {
@@ -26,17 +17,12 @@ interface Branch<Value> {
 }
 
 /**
- * The relation to search for: the two patterns overlap ("shares"), or the first is a subset of the
- * second ("inside").
- */
-type Relation = "shares" | "inside";
-
-/**
  * A pattern may be added more than once, also with the same value. For the same contents, results
  * have the same order.
  */
 export class PatternTrie<Value> {
   readonly #root: Node<Value> = newNode();
+  #nodeCount = 0;
 
   /** Returns a trie in which each pattern is its own value. */
   static of(patterns: readonly string[]): PatternTrie<string> {
@@ -62,7 +48,9 @@ export class PatternTrie<Value> {
         node.tails = withValue(node.tails, value);
         return;
       }
-      node = childOf(node, token) ?? addChild(node, token);
+      const child = childOf(node, token);
+      this.#nodeCount += child === null ? 1 : 0;
+      node = child ?? addChild(node, token);
     }
     node.ends = withValue(node.ends, value);
   }
@@ -91,6 +79,7 @@ export class PatternTrie<Value> {
         return;
       }
       dropChild(parent, tokens[parents.length] ?? "");
+      this.#nodeCount--;
       node = parent;
     }
   }
@@ -138,8 +127,11 @@ export class PatternTrie<Value> {
     return isValidSubscription(pattern) ? search(this.#root, tokensOf(pattern), "pattern") : [];
   }
 
-  /** Returns the values whose pattern shares at least one subject with `pattern`. */
-  colliding(pattern: string): Value[] {
+  /**
+   * Returns the values whose pattern shares at least one subject with `pattern`. It visits each
+   * node at most once, so `work` only counts the steps.
+   */
+  colliding(pattern: string, work?: OverlapBudget): Value[] {
     const found: Value[] = [];
     const tokens = tokensOf(pattern);
     let level = isValidSubscription(pattern) ? [this.#root] : [];
@@ -147,6 +139,7 @@ export class PatternTrie<Value> {
       const isPastTail = depth >= tokens.length && tokens.at(-1) === anyTail;
       const token = isPastTail ? anyTail : tokens[depth];
       const below: Node<Value>[] = [];
+      work?.spend(level.length);
       for (const node of level) {
         if (depth >= tokens.length) {
           append(found, node.ends);
@@ -161,42 +154,58 @@ export class PatternTrie<Value> {
     return found;
   }
 
-  /** Returns whether any of these patterns overlaps a pattern in the trie. */
-  collides(patterns: readonly string[]): boolean {
-    return relate(PatternTrie.of(patterns).#root, this.#root, "shares");
+  /**
+   * Returns whether any of these patterns overlaps a pattern in the trie. It also returns true if
+   * the check exhausts the budget. Without a budget, the result is exact.
+   */
+  collides(
+    patterns: readonly string[],
+    budget: OverlapBudget = new OverlapBudget(Number.POSITIVE_INFINITY),
+  ): boolean {
+    if (this.isEmpty) {
+      return false;
+    }
+    const other = PatternTrie.of(patterns);
+    budget.allowFor(this.#nodeCount + other.#nodeCount);
+    return relate([other.#root], [this.#root], "shares", budget);
   }
 
-  /** Whether any two patterns in the trie overlap or are equal. */
-  get hasCollision(): boolean {
-    return relatesToItself(this.#root, "shares");
+  /** Whether any two patterns in the trie overlap or are equal, or the budget is exhausted. */
+  hasCollision(budget: OverlapBudget): boolean {
+    budget.allowFor(this.#nodeCount);
+    return relatesToItself(this.#root, "shares", budget);
   }
 
-  /** Whether any pattern in the trie is a subset of, or equal to, another. */
-  get hasSubset(): boolean {
-    return relatesToItself(this.#root, "inside");
+  /** Whether a pattern in the trie is a subset of or equals another, or the budget is exhausted. */
+  hasSubset(budget: OverlapBudget): boolean {
+    budget.allowFor(this.#nodeCount);
+    return relatesToItself(this.#root, "inside", budget);
   }
 }
 
 /**
  * Returns the index of the first pattern that overlaps a later one, and the index of the first such
- * later pattern. Returns null if there is no overlap. Uses a binary search that tests each half as
- * a whole.
+ * later pattern. Returns null if there is no overlap or the budget is exhausted. Uses a binary
+ * search that tests each half as a whole.
  */
-export function firstCollision(patterns: readonly string[]): readonly [number, number] | null {
-  if (!PatternTrie.of(patterns).hasCollision) {
+export function firstCollision(
+  patterns: readonly string[],
+  budget: OverlapBudget,
+): readonly [number, number] | null {
+  if (!PatternTrie.of(patterns).hasCollision(budget)) {
     return null;
   }
   let low = 0;
   let high = patterns.length - 1;
   const later = new PatternTrie<null>();
-  while (low < high) {
+  while (low < high && !budget.isExhausted) {
     const middle = (low + high) >>> 1;
     const half = patterns.slice(low, middle + 1);
     const rest = patterns.slice(middle + 1, high + 1);
     for (const pattern of rest) {
       later.add(pattern, null);
     }
-    if (PatternTrie.of(half).hasCollision || later.collides(half)) {
+    if (PatternTrie.of(half).hasCollision(budget) || later.collides(half, budget)) {
       high = middle;
     } else {
       for (const pattern of rest) {
@@ -204,6 +213,9 @@ export function firstCollision(patterns: readonly string[]): readonly [number, n
       }
       low = middle + 1;
     }
+  }
+  if (budget.isExhausted) {
+    return null;
   }
   const first = patterns[low] ?? "";
   return [low, patterns.findIndex((other, position) => position > low && collide(first, other))];
@@ -255,11 +267,6 @@ function append<Value>(found: Value[], values: readonly Value[] | null): void {
       found.push(value);
     }
   }
-}
-
-/** Returns whether any pattern continues past this node. */
-function reachesFurther({ tails, any, literals }: Node): boolean {
-  return tails !== null || any !== null || literals !== null;
 }
 
 /**
@@ -327,91 +334,6 @@ function addOverlappingChildren<Value>(node: Node<Value>, token: string, to: Nod
   for (const child of isWildcard ? (node.literals?.values() ?? []) : [node.literals?.get(token)]) {
     if (child !== undefined) {
       to.push(child);
-    }
-  }
-}
-
-function relatesToItself(root: Node, relation: Relation): boolean {
-  const nodes = [root];
-  for (let node = nodes.pop(); node !== undefined; node = nodes.pop()) {
-    const { ends, tails, any, literals } = node;
-    const tailOverlaps = tails !== null && (tails.length > 1 || any !== null || literals !== null);
-    if (tailOverlaps || (ends !== null && ends.length > 1)) {
-      return true;
-    }
-    if (any !== null) {
-      nodes.push(any);
-    }
-    for (const child of literals?.values() ?? []) {
-      if (any !== null && relate(child, any, relation)) {
-        return true;
-      }
-      nodes.push(child);
-    }
-  }
-  return false;
-}
-
-/**
- * Returns whether a pattern under `first` has the relation to one under `second`. The paths to the
- * two nodes already have it.
- */
-function relate(first: Node, second: Node, relation: Relation): boolean {
-  const isMutual = relation === "shares";
-  const pairs: Node[] = [first, second];
-  for (;;) {
-    const outer = pairs.pop();
-    const inner = pairs.pop();
-    if (inner === undefined || outer === undefined) {
-      return false;
-    }
-    const endsHere =
-      (inner.ends !== null && outer.ends !== null) ||
-      takesRest(outer, inner) ||
-      (isMutual && takesRest(inner, outer));
-    if (endsHere) {
-      return true;
-    }
-    addSameTokens(inner, outer, pairs);
-    addAnyTokens(inner, outer, isMutual, pairs);
-  }
-}
-
-/** Returns whether a `>` at the first node matches the rest of some pattern under `other`. */
-function takesRest({ tails }: Node, other: Node): boolean {
-  return tails !== null && reachesFurther(other);
-}
-
-/** Queues the pairs of nodes in which a `*` on one side matches a literal token on the other. */
-function addAnyTokens(inner: Node, outer: Node, isMutual: boolean, pairs: Node[]): void {
-  if (outer.any !== null) {
-    for (const child of inner.literals?.values() ?? []) {
-      pairs.push(child, outer.any);
-    }
-  }
-  if (isMutual && inner.any !== null) {
-    for (const child of outer.literals?.values() ?? []) {
-      pairs.push(inner.any, child);
-    }
-  }
-}
-
-/** Queues the pairs of children that have the same token, iterating over the smaller map. */
-function addSameTokens(inner: Node, outer: Node, pairs: Node[]): void {
-  if (inner.any !== null && outer.any !== null) {
-    pairs.push(inner.any, outer.any);
-  }
-  if (inner.literals === null || outer.literals === null) {
-    return;
-  }
-  const isInnerSmaller = inner.literals.size <= outer.literals.size;
-  const [few, many] = isInnerSmaller
-    ? [inner.literals, outer.literals]
-    : [outer.literals, inner.literals];
-  for (const [token, child] of few) {
-    const other = many.get(token);
-    if (other !== undefined) {
-      pairs.push(isInnerSmaller ? child : other, isInnerSmaller ? other : child);
     }
   }
 }

@@ -4,6 +4,7 @@
 import { isBcryptHash } from "../../formats/bcrypt-hash.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { isSubset } from "../../subjects/overlap.ts";
+import { coveringIn } from "../../subjects/pattern-lists.ts";
 import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
 import { isExposed } from "../options/listen-options.ts";
 import { claimPlaceholder, type OidcRule } from "../options/oidc-options.ts";
@@ -317,10 +318,9 @@ function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Ite
       yield `${what}: ${goQuote(subject)} is matched literally: ${anyToken} and ${anyTail} are wildcards only as a whole token`;
     }
   }
+  const deniedForAll = deny.filter((entry) => !/\s/.test(entry));
   for (const entry of allow ?? []) {
-    const denied = deny.find(
-      (other) => !/\s/.test(other) && isSubset(entry.split(/\s/)[0] ?? "", other),
-    );
+    const [denied] = coveringIn(deniedForAll, entry.split(/\s/)[0] ?? "");
     if (denied !== undefined) {
       yield `${what}: allowing ${goQuote(entry)} has no effect: ${goQuote(denied)} is denied`;
     }

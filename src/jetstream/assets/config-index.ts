@@ -1,6 +1,7 @@
 // Indexes the stream configurations of one account by name and by subject, and keeps their totals.
 // The cost of a change or a lookup does not grow with the number of streams.
 
+import type { OverlapBudget } from "../../subjects/overlap-budget.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { reservedBytesOf } from "../stream/config/tier-config.ts";
@@ -53,11 +54,11 @@ export class ConfigIndex {
     return this.#mirrors.get(origin) ?? [];
   }
 
-  /** Whether a stream with another name has one of these subjects. */
-  overlaps({ name, subjects }: StreamConfig): boolean {
+  /** Whether a stream with another name has one of these subjects, or the budget is exhausted. */
+  overlaps({ name, subjects }: StreamConfig, budget?: OverlapBudget): boolean {
     const own = this.configs.get(name) ?? { name, subjects: [] };
     this.#release(own);
-    const collides = this.#subjects.collides(subjects);
+    const collides = this.#subjects.collides(subjects, budget);
     this.#claim(own);
     return collides;
   }

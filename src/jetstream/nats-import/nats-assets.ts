@@ -125,6 +125,7 @@ export function streamConfigOf(value: JsonValue | undefined): StreamConfig {
     isPedantic: false,
     duplicateWindowLimitNanos: 0n,
     maxBytesRequired: false,
+    wasInUse: true,
     maxStreamBytes: () => 0,
     configOf: () => null,
   });

@@ -74,3 +74,16 @@ test("the connections of one user share one result", () => {
   const next = { ...allPermissions, publish: { allow: ["*.b"], deny: [] } };
   expect(commonPermissions(former, next)).toBe(commonPermissions(former, next));
 });
+
+test("lists in which every pair overlaps have a result in proportion to their length", () => {
+  const allowing = (patternAt: (index: number) => string): PermissionOptions => ({
+    ...allPermissions,
+    publish: { allow: Array.from({ length: 500 }, (_, at) => patternAt(at)), deny: [] },
+  });
+  const common = commonPermissions(
+    allowing((at) => `${at}.*`),
+    allowing((at) => `*.${at}`),
+  );
+  expect(common?.publish.allow).toContain("0.499");
+  expect(common?.publish.allow?.length).toBeLessThan(6000);
+});

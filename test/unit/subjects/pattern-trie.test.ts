@@ -1,7 +1,13 @@
 import { expect, test } from "bun:test";
 import * as fc from "fast-check";
 import { collide, isSubset, matches } from "../../../src/subjects/overlap.ts";
+import {
+  maxOverlapSteps,
+  maxOverlapStepsPerToken,
+  OverlapBudget,
+} from "../../../src/subjects/overlap-budget.ts";
 import { firstCollision, PatternTrie } from "../../../src/subjects/pattern-trie.ts";
+import { shapes, tangled } from "../../support/wildcard-lists.ts";
 
 const token = fc.constantFrom("a", "b", "c", "*");
 const pattern = fc
@@ -35,8 +41,8 @@ test("pairs of patterns that overlap or contain each other are found within a tr
       const tree = PatternTrie.of(all);
       const related = (relation: (one: string, other: string) => boolean): boolean =>
         all.some((one, at) => all.some((other, place) => at !== place && relation(one, other)));
-      expect(tree.hasCollision).toBe(related(collide));
-      expect(tree.hasSubset).toBe(related(isSubset));
+      expect(tree.hasCollision(new OverlapBudget())).toBe(related(collide));
+      expect(tree.hasSubset(new OverlapBudget())).toBe(related(isSubset));
     }),
   );
 });
@@ -47,11 +53,65 @@ test("the first pair that shares subjects is named", async () => {
       const meets = (one: string, from: number): number =>
         all.findIndex((other, place) => place >= from && collide(one, other));
       const first = all.findIndex((one, at) => meets(one, at + 1) !== -1);
-      expect(firstCollision(all)).toEqual(
+      expect(firstCollision(all, new OverlapBudget())).toEqual(
         first === -1 ? null : [first, meets(all[first] ?? "", first + 1)],
       );
     }),
   );
+});
+
+test("longer lists of mixed wildcards get the results of comparing every pair", async () => {
+  const longPattern = fc
+    .tuple(fc.array(token, { minLength: 3, maxLength: 5 }), fc.nat(24))
+    .map(([tokens, last]) => [...tokens, ["*", ">"][last] ?? last].join("."));
+  const list = fc.array(longPattern, { maxLength: 30, size: "max" });
+  const outcomes = new Set<string>();
+  const property = fc.property(list, list, (all, others) => {
+    const trie = PatternTrie.of(all);
+    const related = (relation: (one: string, other: string) => boolean): boolean =>
+      all.some((one, at) => all.some((other, index) => at !== index && relation(one, other)));
+    const isShared = all.some((one) => others.some((other) => collide(one, other)));
+    const expected = [related(collide), related(isSubset), isShared];
+    const budget = new OverlapBudget();
+    expect([trie.hasCollision(budget), trie.hasSubset(budget), trie.collides(others)]).toEqual(
+      expected,
+    );
+    outcomes.add(expected.join());
+  });
+  await fc.assert(property, { seed: 1, numRuns: 2000 });
+  // A subset is also a collision, so two of the eight combinations cannot occur.
+  expect(outcomes.size).toBe(6);
+});
+
+test.each(Object.entries(shapes))("%s need no more steps than their size allows", (_, shape) => {
+  const all = shape(8000);
+  const trie = PatternTrie.of(all);
+  const checks = [
+    (budget: OverlapBudget) => trie.hasCollision(budget),
+    (budget: OverlapBudget) => trie.hasSubset(budget),
+    (budget: OverlapBudget) => trie.collides(shape(8000, "x"), budget),
+  ];
+  for (const check of checks) {
+    expect(check(new OverlapBudget(0))).toBe(false);
+  }
+  const last = all.length - 1;
+  expect(firstCollision([...all, all[last] ?? ""], new OverlapBudget(0))).toEqual([last, last + 1]);
+});
+
+test("a few literal subjects are compared with a large trie in a few steps", () => {
+  const budget = new OverlapBudget();
+  const trie = PatternTrie.of(Object.values(shapes).flatMap((shape) => shape(2000)));
+  expect(trie.collides(["z.2.3.new", "y.new"], budget)).toBe(false);
+  expect(budget.spent).toBeLessThan(100);
+});
+
+test("a check of patterns that cannot be compared in linear time ends at the limit", () => {
+  const few = new OverlapBudget();
+  expect(PatternTrie.of(tangled(500)).hasCollision(few)).toBe(false);
+  const budget = new OverlapBudget();
+  expect(firstCollision(tangled(4000), budget)).toBeNull();
+  expect(budget.isExhausted).toBe(true);
+  expect(budget.spent).toBeLessThan(maxOverlapSteps + maxOverlapStepsPerToken * 4000 * 22);
 });
 
 // Compared pair by pair, these would take minutes.
@@ -59,12 +119,15 @@ test("a very large number of patterns, including wildcards, is checked at once",
   const numbers = Array.from({ length: 5_000 }, (_, number) => number);
   const apart = numbers.flatMap((number) => [`a.*.x${number}`, `a.k${number}.y`, `b${number}.>`]);
   const tree = PatternTrie.of(apart);
-  expect(tree.hasCollision).toBe(false);
-  expect(tree.hasSubset).toBe(false);
+  expect(tree.hasCollision(new OverlapBudget())).toBe(false);
+  expect(tree.hasSubset(new OverlapBudget())).toBe(false);
   expect(tree.collides(numbers.map((number) => `*.k${number}.z`))).toBe(true);
   expect(tree.collides(numbers.map((number) => `*.k${number}`))).toBe(true);
   expect(tree.collides(numbers.map((number) => `a.*.z${number}`))).toBe(false);
-  expect(firstCollision([...apart, "b4999.c"])).toEqual([apart.length - 1, apart.length]);
+  expect(firstCollision([...apart, "b4999.c"], new OverlapBudget())).toEqual([
+    apart.length - 1,
+    apart.length,
+  ]);
 });
 
 test("a subject may have any number of tokens", () => {
@@ -72,7 +135,7 @@ test("a subject may have any number of tokens", () => {
   const stars = long.replaceAll("a", "*");
   const all = [long, `${stars}.b`];
   const trie = PatternTrie.of(all);
-  expect(trie.hasCollision).toBe(false);
+  expect(trie.hasCollision(new OverlapBudget())).toBe(false);
   expect(trie.collides([`${long}.*`])).toBe(true);
   expect(trie.match(`${long}.b`)).toEqual(all.slice(1));
   expect(trie.matchTopic(long)).toEqual([long]);

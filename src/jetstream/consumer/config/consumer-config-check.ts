@@ -7,6 +7,7 @@ import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { isSubset } from "../../../subjects/overlap.ts";
+import { OverlapBudget } from "../../../subjects/overlap-budget.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -210,7 +211,10 @@ function checkFilters(config: ConsumerConfig): ApiError | null {
   if (!filters.every(isValidSubject)) {
     return apiErrors.streamInvalidConfig("invalid subject");
   }
-  return PatternTrie.of(filters).hasSubset ? apiErrors.consumerOverlappingSubjectFilters : null;
+  // A redundant filter does no harm, so filters that are too costly to compare are accepted.
+  const budget = new OverlapBudget();
+  const isRedundant = PatternTrie.of(filters).hasSubset(budget) && !budget.isExhausted;
+  return isRedundant ? apiErrors.consumerOverlappingSubjectFilters : null;
 }
 
 interface StartRule {

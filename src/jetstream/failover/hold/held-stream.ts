@@ -1,7 +1,7 @@
 // Describes a stream as every server must know it in order to hold its messages, even a server
 // without JetStream.
 
-import { collide } from "../../../subjects/overlap.ts";
+import { listsOverlap } from "../../../subjects/pattern-lists.ts";
 import { type Codec, configuredName, flag, list, record, text } from "../../codec.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import { type NamedStream, nameOf, type StreamName } from "../../stream/stream-name.ts";
@@ -37,10 +37,7 @@ export function haveSameSubjects(one: HeldStream, other: HeldStream): boolean {
 
 /** Whether one publish could match both. */
 export function overlap(one: HeldStream, other: Pick<HeldStream, "account" | "subjects">): boolean {
-  return (
-    one.account === other.account &&
-    one.subjects.some((pattern) => other.subjects.some((subject) => collide(pattern, subject)))
-  );
+  return one.account === other.account && listsOverlap(one.subjects, other.subjects);
 }
 
 /**

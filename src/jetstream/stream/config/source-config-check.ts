@@ -4,6 +4,8 @@
 import { goQuote } from "../../../formats/go-quote.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { collide } from "../../../subjects/overlap.ts";
+import { OverlapBudget, overlapLimitText } from "../../../subjects/overlap-budget.ts";
+import { listsOverlap } from "../../../subjects/pattern-lists.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -12,6 +14,7 @@ import {
   firstBroken,
   firstRefusal,
   invalid,
+  isInUse,
   isValidAssetName,
   mappingError,
   type OpenConfig,
@@ -29,6 +32,13 @@ interface OriginErrors {
   readonly tooLarge: ApiError;
   filter(text: string): ApiError;
   destination(text: string): ApiError;
+}
+
+/** What the sources that were already checked have used. */
+interface CheckedSources {
+  readonly sources: Set<string>;
+  readonly consumers: Set<string>;
+  readonly budget: OverlapBudget;
 }
 
 const mirrorErrors: OriginErrors = {
@@ -50,12 +60,26 @@ const sourceErrors: OriginErrors = {
 };
 
 export function originRefusal(config: OpenConfig, context: StreamCheckContext): ApiError | null {
+  const budget = new OverlapBudget();
   return (
-    (config.mirror === null ? null : mirrorRefusal(config, config.mirror, context)) ??
-    sourcesRefusal(config, context) ??
+    (config.mirror === null ? null : mirrorRefusal(config, config.mirror, context, budget)) ??
+    sourcesRefusal(config, context, budget) ??
+    (budget.isExhausted && !isInUse(config, context, transformedPatternsOf)
+      ? invalid(`subject transforms have ${overlapLimitText}`)
+      : null) ??
     prefixRefusal(config, context) ??
     (feedsItself(config, context) ? invalid("detected cycle") : null) ??
     filterRefusal(config)
+  );
+}
+
+function originsOf({ mirror, sources }: StreamConfig): readonly StreamSourceConfig[] {
+  return mirror === null ? sources : [mirror, ...sources];
+}
+
+function transformedPatternsOf(config: StreamConfig): readonly string[] {
+  return originsOf(config).flatMap(({ subjectTransforms }) =>
+    subjectTransforms.map(({ src }) => src),
   );
 }
 
@@ -63,6 +87,7 @@ function mirrorRefusal(
   config: OpenConfig,
   mirror: StreamSourceConfig,
   context: StreamCheckContext,
+  budget: OverlapBudget,
 ): ApiError | null {
   return (
     mirrorExcludes(config) ??
@@ -73,7 +98,7 @@ function mirrorRefusal(
     (config.subjectDeleteMarkerTtlNanos > 0n
       ? invalid("subject delete markers forbidden on mirrors")
       : null) ??
-    transformsRefusal(mirror.subjectTransforms, mirrorErrors, true) ??
+    transformsRefusal(mirror.subjectTransforms, mirrorErrors, true, budget) ??
     (mirror.external === null ? visibleMirrorRefusal(config, mirror, context) : null)
   );
 }
@@ -117,22 +142,22 @@ function visibleMirrorRefusal(
   return null;
 }
 
-function sourcesRefusal(config: OpenConfig, context: StreamCheckContext): ApiError | null {
+function sourcesRefusal(
+  config: OpenConfig,
+  context: StreamCheckContext,
+  budget: OverlapBudget,
+): ApiError | null {
   if (config.sources.length > 0 && config.allowSchedules) {
     return apiErrors.sourceWithMsgSchedules;
   }
-  const sources = new Set<string>();
-  const consumers = new Set<string>();
-  return firstRefusal(config.sources, (source) =>
-    sourceRefusal(config, source, sources, consumers, context),
-  );
+  const checked = { sources: new Set<string>(), consumers: new Set<string>(), budget };
+  return firstRefusal(config.sources, (source) => sourceRefusal(config, source, checked, context));
 }
 
 function sourceRefusal(
   config: OpenConfig,
   source: StreamSourceConfig,
-  sources: Set<string>,
-  consumers: Set<string>,
+  { sources, consumers, budget }: CheckedSources,
   { configOf, wasInUse }: StreamCheckContext,
 ): ApiError | null {
   if (!isValidAssetName(source.name)) {
@@ -145,7 +170,7 @@ function sourceRefusal(
     return sourceErrors.manyFilters;
   }
   const refusal =
-    transformsRefusal(source.subjectTransforms, sourceErrors, false) ??
+    transformsRefusal(source.subjectTransforms, sourceErrors, false, budget) ??
     consumerRefusal(source, sourceErrors);
   if (refusal !== null) {
     return refusal;
@@ -184,12 +209,13 @@ function consumerRefusal(source: StreamSourceConfig, errors: OriginErrors): ApiE
 
 /**
  * With `isStrict`, the filters may not overlap at all. Otherwise only a filter that is a subset of
- * another is rejected.
+ * another is rejected. The caller handles an exhausted budget.
  */
 function transformsRefusal(
   transforms: readonly SubjectTransformConfig[],
   errors: OriginErrors,
   isStrict: boolean,
+  budget: OverlapBudget,
 ): ApiError | null {
   for (const { src, dest } of transforms) {
     if (src !== "" && !isValidSubject(src)) {
@@ -202,10 +228,9 @@ function transformsRefusal(
   }
   const named = transforms.map(({ src }) => src).filter((src) => src !== "");
   const tree = PatternTrie.of(named);
-  const collides = isStrict
-    ? tree.hasCollision || transforms.length > named.length + 1
-    : tree.hasSubset;
-  return collides ? errors.overlapping : null;
+  const isRelated = isStrict ? tree.hasCollision(budget) : tree.hasSubset(budget);
+  const hasTwoUnnamed = isStrict && transforms.length > named.length + 1;
+  return (isRelated && !budget.isExhausted) || hasTwoUnnamed ? errors.overlapping : null;
 }
 
 function isSmaller(config: StreamConfig, origin: StreamConfig): boolean {
@@ -218,12 +243,12 @@ function isSmaller(config: StreamConfig, origin: StreamConfig): boolean {
 
 /** Validates the API and deliver prefixes of origins in other accounts or domains. */
 function prefixRefusal(config: OpenConfig, { configOf }: StreamCheckContext): ApiError | null {
-  const origins = [...(config.mirror === null ? [] : [config.mirror]), ...config.sources];
-  const subjects = origins
-    .filter(({ external }) => external === null)
-    .flatMap(({ name }) => configOf(name)?.subjects ?? []);
-  const tree = PatternTrie.of(subjects);
+  const origins = originsOf(config);
   const externals = origins.flatMap(({ external }) => external ?? []);
+  const local = externals.length === 0 ? [] : origins.filter(({ external }) => external === null);
+  const names = new Set(local.map(({ name }) => name));
+  const subjects = [...names].flatMap((name) => configOf(name)?.subjects ?? []);
+  const tree = PatternTrie.of(subjects);
   return (
     firstRefusal(externals, ({ deliver }) =>
       deliver === "" ? null : deliverPrefixRefusal(deliver, subjects, tree),
@@ -272,12 +297,11 @@ function feedsItself(config: StreamConfig, { configOf }: StreamCheckContext): bo
     if (!addNew(visited, current.name)) {
       continue;
     }
-    const subjects = PatternTrie.of(current.subjects);
     for (const { name, filterSubject: filter } of originsHere(current)) {
       const origin = visited.has(name) ? null : configOf(name);
       if (origin !== null) {
         toVisit.push(origin);
-      } else if (visited.has(name) && takesSome(subjects, filter)) {
+      } else if (visited.has(name) && takesSome(current.subjects, filter)) {
         return true;
       }
     }
@@ -291,8 +315,8 @@ function originsHere({ sources, mirror }: StreamConfig): readonly StreamSourceCo
   return origins.filter(({ external }) => external === null);
 }
 
-function takesSome(subjects: PatternTrie<string>, filter: string): boolean {
-  return filter === "" || (isValidSubject(filter) && subjects.collides([filter]));
+function takesSome(subjects: readonly string[], filter: string): boolean {
+  return filter === "" || (isValidSubject(filter) && listsOverlap(subjects, [filter]));
 }
 
 /** Validates the `filter_subject` of the mirror and of each source. */

@@ -23,8 +23,24 @@ export interface StreamCheckContext {
    * limit.
    */
   maxStreamBytes(storage: StreamConfig["storage"]): number;
-  /** Returns the configuration of another stream in the account, or null if it does not exist. */
+  /** Returns the configuration of a stream in the account, or null if it does not exist. */
   configOf(stream: string): StreamConfig | null;
+}
+
+/**
+ * Whether the stream already has these patterns. They are then accepted even if they are too costly
+ * to check for overlaps.
+ */
+export function isInUse(
+  config: StreamConfig,
+  { wasInUse, configOf }: Pick<StreamCheckContext, "wasInUse" | "configOf">,
+  patternsOf: (config: StreamConfig) => readonly string[] = ({ subjects }) => subjects,
+): boolean {
+  const stored = configOf(config.name);
+  return (
+    wasInUse === true ||
+    (stored !== null && patternsOf(stored).join(" ") === patternsOf(config).join(" "))
+  );
 }
 
 /** A mutable configuration, in which the checks fill in defaults. */

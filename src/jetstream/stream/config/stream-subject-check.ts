@@ -2,6 +2,7 @@
 
 import { goQuote } from "../../../formats/go-quote.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
+import { OverlapBudget, overlapLimitText } from "../../../subjects/overlap-budget.ts";
 import { firstCollision } from "../../../subjects/pattern-trie.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
@@ -10,6 +11,7 @@ import {
   badSubject,
   firstRefusal,
   invalid,
+  isInUse,
   mappingError,
   type OpenConfig,
   type StreamCheckContext,
@@ -19,7 +21,7 @@ const everything = ">";
 const reservedByApi: readonly string[] = ["$JS.>", "$JSC.>", "$NRG.>"];
 
 /** Without subjects, a stream listens on its own name, unless it is a mirror or has sources. */
-export function subjectRefusal(config: OpenConfig): ApiError | null {
+export function subjectRefusal(config: OpenConfig, context: StreamCheckContext): ApiError | null {
   if (config.subjects.length === 0) {
     if (config.mirror === null && config.sources.length === 0) {
       config.subjects = [config.name];
@@ -27,7 +29,11 @@ export function subjectRefusal(config: OpenConfig): ApiError | null {
     return null;
   }
   const { subjects } = config;
-  const collision = subjects.every(isValidSubject) ? firstCollision(subjects) : null;
+  const budget = new OverlapBudget();
+  const collision = subjects.every(isValidSubject) ? firstCollision(subjects, budget) : null;
+  if (budget.isExhausted && !isInUse(config, context)) {
+    return invalid(`subjects have ${overlapLimitText}`);
+  }
   const [colliding, other] = collision ?? [-1, -1];
   return firstRefusal(
     subjects,

@@ -3,7 +3,9 @@
 import { bytesAsLatin1, textOfLatin1 } from "../../../base/latin1-text.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
 import type { Fields } from "../../../formats/json-fields.ts";
-import { collide, isSubset } from "../../../subjects/overlap.ts";
+import { ListIndex } from "../../../subjects/list-index.ts";
+import { collide } from "../../../subjects/overlap.ts";
+import { coveringIn, listsOverlap } from "../../../subjects/pattern-lists.ts";
 import { anyTail } from "../../../subjects/tokens.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
@@ -11,6 +13,8 @@ import type { StreamSourceConfig } from "../config/stream-config.ts";
 import { fieldsOf } from "./origin-record.ts";
 
 export type Transforms = StreamSourceConfig["subjectTransforms"];
+
+const bySource: ListIndex<Transforms[number]> = new ListIndex(({ src }) => src);
 
 export class SourceSelection {
   readonly filter: SubjectFilter;
@@ -68,20 +72,17 @@ export class SourceSelection {
   }
 
   sharesSubjectsWith(other: SourceSelection): boolean {
-    return this.filter.patterns.some((ours) =>
-      other.filter.patterns.some((theirs) => collide(ours, theirs)),
-    );
+    return listsOverlap(this.filter.patterns, other.filter.patterns);
   }
 
   /** Whether both may store under one subject. Each mapping function counts as one token. */
   sharesDestinationsWith(other: SourceSelection): boolean {
-    const theirs = other.#destinations;
-    return this.#destinations.some((ours) => theirs.some((one) => collide(ours, one)));
+    return listsOverlap(this.#destinations, other.#destinations);
   }
 
   get #destinations(): readonly string[] {
     return this.filter.patterns.map((pattern) => {
-      const transform = this.transforms.find(({ src }) => collide(src, pattern));
+      const [transform] = overlapping(this.transforms, pattern);
       return transform?.dest.replace(/\{\{[^{}]*\}\}|\$\d+/g, "*") ?? pattern;
     });
   }
@@ -90,25 +91,43 @@ export class SourceSelection {
   overlapWith(filters: readonly (SubjectFilter | null | undefined)[]): SubjectFilter | null {
     const patterns = filters
       .flatMap((filter) => filter?.patterns ?? [])
-      .filter((theirs) => this.filter.patterns.some((ours) => collide(ours, theirs)));
+      .filter((theirs) => listsOverlap(this.filter.patterns, [theirs]));
     return patterns.length === 0 ? null : new SubjectFilter([...new Set(patterns)]);
   }
 
   /** True only if this selection has every subject of the other, with the same destination. */
   includes(other: SourceSelection): boolean {
+    const [own, others] = differingParts(this.transforms, other.transforms);
     return other.filter.patterns.every(
       (theirs) =>
-        this.filter.patterns.some((ours) => isSubset(theirs, ours)) &&
-        this.#transformsOf(theirs) === other.#transformsOf(theirs),
+        coveringIn(this.filter.patterns, theirs).length > 0 &&
+        JSON.stringify(overlapping(own, theirs)) === JSON.stringify(overlapping(others, theirs)),
     );
   }
 
   equals(other: SourceSelection): boolean {
     return this.includes(other) && other.includes(this);
   }
+}
 
-  /** The transforms that apply to some subject of this pattern, as comparable text. */
-  #transformsOf(pattern: string): string {
-    return JSON.stringify(this.transforms.filter(({ src }) => collide(src, pattern)));
+/** Returns the transforms that apply to some subject of this pattern. */
+function overlapping(transforms: Transforms, pattern: string): Transforms {
+  return bySource.candidates(transforms, pattern).filter(({ src }) => collide(src, pattern));
+}
+
+/** Returns both lists without the transforms with which both begin or end. */
+function differingParts(first: Transforms, second: Transforms): readonly [Transforms, Transforms] {
+  const shorter = Math.min(first.length, second.length);
+  const isSame = (index: number): boolean =>
+    first.at(index)?.src === second.at(index)?.src &&
+    first.at(index)?.dest === second.at(index)?.dest;
+  let head = 0;
+  while (head < shorter && isSame(head)) {
+    head++;
   }
+  let tail = 0;
+  while (head + tail < shorter && isSame(-1 - tail)) {
+    tail++;
+  }
+  return [first.slice(head, first.length - tail), second.slice(head, second.length - tail)];
 }

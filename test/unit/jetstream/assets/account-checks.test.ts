@@ -9,6 +9,7 @@ import {
 } from "../../../../src/jetstream/resources.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
+import { crossed, tangled } from "../../../support/wildcard-lists.ts";
 import { KeptLog } from "../../broker/broker-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
 
@@ -19,6 +20,7 @@ import { plainConfig } from "../stream/stream-rig.ts";
 function refusal(
   limits: Partial<AccountUsageLimits>,
   streams: readonly Partial<StreamConfig>[],
+  isRestore = false,
 ): number | null {
   const server = new ServerResources({ memory: 0, file: 0 }, new KeptLog(), new SimulatedTime());
   const all = streams.map(
@@ -52,7 +54,7 @@ function refusal(
   const former = scope.configOf(wanted.name);
   const checked =
     former === null
-      ? validateCreate(scope, wanted, false)
+      ? validateCreate(scope, wanted, false, isRestore)
       : validateUpdate(scope, former, wanted, false, null);
   return checked.ok ? null : checked.refusal.errCode;
 }
@@ -132,4 +134,40 @@ test("the totals of an account follow updates and deletions", () => {
     [1, { streams: 1, memory: 5, file: 0 }],
     [3, { streams: 1, memory: 0, file: 20 }],
   ]);
+});
+
+test("many mixed wildcards are compared with those of stored and of proposed streams", () => {
+  const stored = { name: "A", subjects: crossed(4000) };
+  const proposed = { name: "A", subjects: crossed(4000, "x") };
+  const subjects = crossed(4000, "y");
+  expect(refusal({}, [stored, proposed, { subjects }])).toBeNull();
+  for (const taken of ["z.2.free.r", "z.2.free.rx"]) {
+    expect(refusal({}, [stored, proposed, { subjects: [...subjects, taken] }])).toBe(10065);
+  }
+});
+
+test("subjects that are too costly to compare are rejected, unless the stream already has them", () => {
+  const stream = { name: "A", subjects: tangled(2000) };
+  const other = { name: "B", subjects: tangled(2000, "x") };
+  expect(refusal({}, [stream])).toBe(10052);
+  expect(refusal({}, [stream], true)).toBeNull();
+  expect(refusal({}, [other, stream, { ...stream, description: "new" }])).toBeNull();
+  expect(refusal({}, [{ subjects: tangled(8000) }, { subjects: tangled(500, "x") }])).toBe(10052);
+});
+
+test("the transforms of all sources share one limit, unless the stream already has them", () => {
+  const subjectTransforms = tangled(4000).map((src) => ({ src, dest: "d" }));
+  const sources = Array.from({ length: 4 }, (_, at) => ({
+    name: `O${at}`,
+    optStartSequence: 0n,
+    optStartTimeNanos: null,
+    filterSubject: "",
+    subjectTransforms,
+    external: null,
+    consumer: null,
+  }));
+  const stream = { name: "A", sources };
+  expect(refusal({}, [{ sources: sources.slice(0, 1) }])).toBeNull();
+  expect(refusal({}, [stream])).toBe(10052);
+  expect(refusal({}, [stream, { ...stream, description: "new" }])).toBeNull();
 });
