@@ -40,8 +40,11 @@ export interface ConsumerEvents {
    * the ID and the timestamp.
    */
   advise(subject: string, type: string, event: Readonly<Record<string, unknown>>): void;
-  /** The consumer has been unused for `inactive_threshold`. Its owner must delete it. */
-  onInactive(): void;
+  /**
+   * The consumer has been unused for `inactive_threshold`. Its owner must delete it, provided that
+   * `confirm` returns true at that moment. Otherwise the consumer continues to watch.
+   */
+  onInactive(confirm: () => boolean): void;
   /** Called once when the consumer's journal fails. Its state can then no longer be persisted. */
   onFailed(reason: string): void;
   /** A pull request exceeded one of the consumer's limits. */

@@ -67,15 +67,25 @@ export class InactivityWatch {
       this.#shorten = left > threshold ? countDown : null;
       return left;
     };
+    // A client or an update may arrive while the deletion waits for a quorum or for its turn.
+    const confirm = (): boolean => {
+      const { hasEnded, config } = this.#core;
+      if (hasEnded || config.inactiveThresholdNanos !== inactiveThresholdNanos) {
+        return false;
+      }
+      const isInactive = millisLeft() <= 0;
+      if (!isInactive) {
+        this.restart();
+      }
+      return isInactive;
+    };
     const countDown = (): void => {
       this.#shorten = null;
       this.#timer ??= new OneShotTimer(this.#core.deps);
       this.#timer.countDown(threshold, millisLeft, () => {
-        // A client may have arrived while a quorum was confirming the leadership.
-        const end = (): void => (millisLeft() > 0 ? this.restart() : events.onInactive());
         this.#core.whenLeading(() => {
-          if (!this.#core.hasEnded) {
-            end();
+          if (confirm()) {
+            events.onInactive(confirm);
           }
         });
       });
