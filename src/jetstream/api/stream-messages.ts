@@ -24,6 +24,7 @@ import { attemptRead } from "../store/unreadable.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import { keepsExpired } from "../stream/durable-state.ts";
 import { indexedSequence, locate, needsSearch } from "../stream/read/located-get.ts";
+import { missingMessageError } from "../stream/requested-removals.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
@@ -203,22 +204,8 @@ export function deleteMessage(call: ApiCall): void {
   } else if (access.config.denyDelete) {
     call.refuse(apiErrors.streamMsgDeleteFailed("message delete not permitted"));
   } else if (!access.removeMessage(wanted.seq, !wanted.no_erase, onDone)) {
-    call.refuse(missingFailure(access, wanted.seq));
+    call.refuse(missingMessageError(access, wanted.seq));
   }
-}
-
-/**
- * As in nats-server, file streams have different errors for sequences before, after and within the
- * stream, and memory streams have one. Tools expect both behaviours.
- */
-function missingFailure({ config, store }: StreamAccess, wanted: number): ApiError {
-  const { firstSequence, lastSequence } = store.state;
-  if (config.storage === "file" && wanted > lastSequence) {
-    return apiErrors.streamMsgDeleteFailed("stream store EOF");
-  }
-  return config.storage === "file" && wanted < firstSequence
-    ? apiErrors.streamMsgDeleteFailed("no message found")
-    : apiErrors.sequenceNotFound(wanted);
 }
 
 /** Whether the request selects a single message in exactly one way. */

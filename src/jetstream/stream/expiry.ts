@@ -101,6 +101,8 @@ export class Expiry {
   #configuredMicros = 0;
   readonly #waiting: (() => void)[] = [];
   #isBehind = false;
+  /** The ticket of the last configuration that was proposed, or 0. */
+  #configTicket = 0;
 
   constructor(deps: ExpiryDeps) {
     this.#deps = deps;
@@ -122,10 +124,20 @@ export class Expiry {
 
   stop(): void {
     this.#isRunning = false;
+    this.#configTicket = 0;
     this.#deps.ages.recordAges();
     this.#ttls.reset();
     this.#disarm();
     this.#caughtUp();
+  }
+
+  /**
+   * Call this after a configuration is proposed. It may extend the messages' lives, so expiry waits
+   * for `configured`.
+   */
+  awaitConfiguration(): void {
+    const { inFlight, proposed } = this.#deps.committer;
+    this.#configTicket = inFlight === null ? 0 : proposed;
   }
 
   configured(): void {
@@ -234,6 +246,9 @@ export class Expiry {
     const { store, view, committer } = this.#deps;
     if (store.failure !== null) {
       this.#caughtUp();
+      return;
+    }
+    if (committer.settled < this.#configTicket) {
       return;
     }
     if (this.#appliesTtls && !this.#ttls.trim()) {
@@ -411,8 +426,7 @@ export class Expiry {
         return;
       }
       from = sequence + 1;
-      this.#deps.limitRemovals.willExpire(sequence);
-      this.#expire(sequence);
+      this.#expire(sequence, true);
     }
   }
 
@@ -468,8 +482,17 @@ export class Expiry {
     );
   }
 
-  #expire(sequence: number): void {
-    const { view, commit } = this.#deps;
+  /**
+   * A message that an entry in flight removes gets no dead letter, and does not count as expired.
+   */
+  #expire(sequence: number, isAged = false): void {
+    const { view, commit, committer, limitRemovals } = this.#deps;
+    if (committer.inFlight?.isPresent(sequence) === false) {
+      return;
+    }
+    if (isAged) {
+      limitRemovals.willExpire(sequence);
+    }
     if (this.#isProtected(sequence)) {
       return;
     }
@@ -520,10 +543,14 @@ export class Expiry {
       return false;
     }
     const subject = this.#subject.copy(message.bytes, message.subjectStart, message.subjectLength);
+    const { inFlight } = this.#deps.committer;
+    const isOnlyStored = store.index.messagesOf(subject) === 1;
+    // The removal of the subject's earlier messages may be in flight.
     return (
-      store.index.messagesOf(subject) === 1 &&
+      (isOnlyStored || inFlight !== null) &&
       (describedTraitsOf(store, message) & headerTrait.isMarker) === 0 &&
-      this.#proposedView.lastSequenceOf(subject.text) === sequence
+      this.#proposedView.lastSequenceOf(subject.text) === sequence &&
+      (isOnlyStored || inFlight?.messagesOf(subject.text) === 1)
     );
   }
 

@@ -13,7 +13,8 @@ import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
-import type { OnCommitted } from "./committer.ts";
+import type { Committer, OnCommitted } from "./committer.ts";
+import type { StreamConfig } from "./config/stream-config.ts";
 import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
 import { type Cut, cutBehind, firstKept, loadRange } from "./purge-plan.ts";
 import { stepWith } from "./scans.ts";
@@ -22,7 +23,8 @@ import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "./stream-ent
 
 export interface RemovalTarget {
   readonly store: MessageStore;
-  readonly config: { readonly allowMessageTtl: boolean };
+  readonly config: Pick<StreamConfig, "allowMessageTtl" | "storage">;
+  readonly committer: Pick<Committer, "inFlight">;
   readonly timers: Timers;
   readonly isAlive: boolean;
   readonly isReplicated: boolean;
@@ -55,7 +57,27 @@ const denseShare = 16;
 
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
 
-/** Returns false if the message does not exist. */
+/**
+ * As in nats-server, file streams have different errors for sequences before, after and within the
+ * stream, and memory streams have one. Tools expect both behaviours.
+ */
+export function missingMessageError(
+  { config, store }: Pick<RemovalTarget, "config" | "store">,
+  wanted: number,
+): ApiError {
+  const { firstSequence, lastSequence } = store.state;
+  if (config.storage === "file" && wanted > lastSequence) {
+    return apiErrors.streamMsgDeleteFailed("stream store EOF");
+  }
+  return config.storage === "file" && wanted < firstSequence
+    ? apiErrors.streamMsgDeleteFailed("no message found")
+    : apiErrors.sequenceNotFound(wanted);
+}
+
+/**
+ * Returns false if the message does not exist. If an entry in flight removes it first, as the
+ * firing of a schedule does, `onDone` gets the error for a missing message.
+ */
 export function removeRequested(
   target: RemovalTarget,
   sequence: number,
@@ -68,6 +90,8 @@ export function removeRequested(
   // stored since.
   const result = failure === null ? describeMessage(store, sequence, new MessageView()) : "absent";
   const isThere = result === "found";
+  const isTooLate =
+    isThere && attemptRead(() => target.committer.inFlight?.isPresent(sequence)) === false;
   if (isThere) {
     target.propose({ kind: "remove", sequence, erases, isAcknowledged: false });
   }
@@ -75,6 +99,8 @@ export function removeRequested(
   const isUnread = result === "unavailable";
   if (isUnread) {
     timers.endOfTurn(() => onDone(apiErrors.streamMsgDeleteFailed(unreadableNow)));
+  } else if (isTooLate) {
+    target.whenDurable((error) => onDone(error ?? missingMessageError(target, sequence)));
   } else if (isThere && erases && !target.isReplicated) {
     confirmErasure(target, sequence, onDone);
   } else if (isFound) {

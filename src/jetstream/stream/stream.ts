@@ -415,6 +415,7 @@ export class Stream implements StreamCore {
    */
   update(config: StreamConfig, onDone: () => void = (): void => {}): void {
     this.propose({ kind: "configure", config });
+    this.#expiry.awaitConfiguration();
     // The update of a migration's copy may carry source positions. A replicated stream logs them
     // before its next update.
     const awaitsPositions = isMigrationCopy(config.metadata) && !this.isReplicated;

@@ -1,10 +1,11 @@
-// Reads the messages that a stream's schedules depend on. Every result is a copy, so a later read
-// does not change it. Every method may throw UnreadableError.
+// Reads the messages that a stream's schedules depend on. Every method may throw UnreadableError.
 
 import { parseGoTime } from "../../../formats/go-time.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
+import { isStagedView } from "../publish/staged-view.ts";
+import type { StreamView } from "../stream-view.ts";
 import { isSpec, readSchedule } from "./schedule-rules.ts";
 import type { ScheduleSpec } from "./schedule-spec.ts";
 
@@ -50,10 +51,9 @@ export class ScheduleReader {
     };
   }
 
-  /** A later message on its subject replaces a schedule, unless another schedule published it. */
+  /** Any later message on its subject replaces a schedule. */
   isReplaced({ sequence, subject }: StoredSchedule): boolean {
-    const last = this.#store.subjectTotals(subject)?.last ?? sequence;
-    return last !== sequence && !this.#headersOf(last)?.hasValue(natsHeader.scheduler);
+    return (this.#store.subjectTotals(subject)?.last ?? sequence) !== sequence;
   }
 
   /** Returns the next firing time in the target's last message, if the schedule published that. */
@@ -65,12 +65,20 @@ export class ScheduleReader {
       : null;
   }
 
-  /** Returns the last message on the schedule's source subject, or else the schedule's own. */
-  content({ sequence, source }: StoredSchedule): Pick<MessageView, "headers" | "body"> | null {
-    const sourced = source === "" ? 0 : (this.#store.subjectTotals(source)?.last ?? 0);
-    return this.#store.read(sourced || sequence, this.#view)
-      ? { headers: this.#view.headers.slice(), body: this.#view.body.slice() }
-      : null;
+  /**
+   * Returns the last message that `view` has on the schedule's source subject, or else the
+   * schedule's own. The result is valid until the store is used again.
+   */
+  content(
+    { sequence, source }: StoredSchedule,
+    view: StreamView,
+  ): Pick<MessageView, "headers" | "body"> | null {
+    const sourced = source === "" ? 0 : view.lastSequenceOf(source);
+    const staged = sourced > 0 && isStagedView(view) ? view.stagedAt(sourced) : null;
+    if (staged !== null) {
+      return { headers: staged.headerBlock, body: staged.body };
+    }
+    return this.#store.read(sourced || sequence, this.#view) ? this.#view : null;
   }
 
   /** The result and #view are valid until the next read. */

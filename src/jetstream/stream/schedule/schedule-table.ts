@@ -1,6 +1,7 @@
 // Tracks when each schedule of a stream is due (ADR-51) and then publishes a copy of the schedule's
 // message, or of the last message on its source subject. The stream is the only persistent record
-// of schedules; this table indexes them by time.
+// of schedules; this table indexes them by time. It follows the applied entries, but a firing is
+// judged by the entries in flight too.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
@@ -72,18 +73,19 @@ export class ScheduleTable {
       // Its rollup has removed any earlier schedule on the subject.
       this.#add(draft);
       this.#noteTime(draft);
-    } else if (this.times.size > 0 && !headers.hasValue(natsHeader.scheduler)) {
-      // Any other message on the subject replaces the schedule.
-      this.times.remove(this.#scheduleOn(draft.subject));
+    } else if (this.times.size > 0) {
+      // Any other message on the subject replaces the schedule, even one that a schedule published.
+      this.times.remove(this.#scheduleOn(draft.subjectBytes));
     }
     const next = headers.text(natsHeader.scheduleNext);
     if (next === endsSchedule) {
-      this.times.remove(this.#scheduleOn(draft.purgesSchedule));
+      this.times.remove(this.#scheduleOn(this.#key.set(draft.purgesSchedule)));
     } else if (next !== "") {
       const nanos = parseGoTime(next);
       if (nanos !== null) {
         this.#noteTime(draft);
-        this.#await(this.#scheduleOn(headers.text(natsHeader.scheduler)), microsFrom(nanos));
+        const scheduler = this.#key.set(headers.text(natsHeader.scheduler));
+        this.#await(this.#scheduleOn(scheduler), microsFrom(nanos));
       }
     }
   }
@@ -134,8 +136,8 @@ export class ScheduleTable {
    * A schedule rolls up its subject, so it is the subject's first message. Returns 0 if there is
    * none or the disk fails.
    */
-  #scheduleOn(subject: string): number {
-    const first = attemptRead(() => this.#core.store.firstAbove(this.#key.set(subject), 0));
+  #scheduleOn(subject: TextBytes): number {
+    const first = attemptRead(() => this.#core.store.firstAbove(subject, 0));
     return first === "unavailable" ? 0 : first;
   }
 
@@ -247,27 +249,50 @@ export class ScheduleTable {
     // No timer is set until the batch is done.
     this.#wakesAtMicros = 0;
     this.#reviewDueTimes(nowMicros);
+    const attempted: number[] = [];
     for (let left = fireBatchSize; left > 0 && this.#isStarted && this.#core.failure === null;) {
       const sequence = this.times.firstAttempt(nowMicros);
       const due = this.times.dueOf(sequence);
       if (due === null) {
         break;
       }
-      // Storing a firing advances the schedule. After any failure, this delay keeps it from firing
-      // in a tight loop.
-      this.times.update(sequence, nowMicros + retryMicros, due);
       if (due.kind === "verified") {
+        // The schedule has no further attempt until the entries in flight are applied or abandoned.
+        this.times.update(sequence, Number.POSITIVE_INFINITY, due);
+        attempted.push(sequence);
         attemptRead(() => this.#fire(sequence, due.micros, now));
         left--;
       } else {
+        this.times.update(sequence, nowMicros + retryMicros, due);
         attemptRead(() => this.#verify(sequence, due.savedMicros, now));
         left -= verifyShare;
       }
+    }
+    if (attempted.length > 0) {
+      this.#retryUnchanged(attempted, nowMicros + retryMicros);
     }
     this.#sleep();
     if (this.#core.failure === null) {
       this.#wakeAt(this.#reviewFrom > 0 ? 0 : this.times.earliestMicros);
     }
+  }
+
+  /**
+   * Applying a firing advances or removes its schedule. Any other attempt has failed, and is
+   * repeated after a delay. If the entries are abandoned, the schedule is due again at once.
+   */
+  #retryUnchanged(attempted: readonly number[], retryAtMicros: number): void {
+    const { committer } = this.#core;
+    const ticket = committer.proposed;
+    committer.whenApplied(() => {
+      const isAbandoned = committer.proposed < ticket;
+      const micros = isAbandoned ? 0 : retryAtMicros;
+      for (const sequence of attempted) {
+        if (this.times.resume(sequence, micros)) {
+          this.#wakeAt(micros);
+        }
+      }
+    });
   }
 
   // --- firing
@@ -283,6 +308,16 @@ export class ScheduleTable {
 
   #fire(sequence: number, dueMicros: number, now: bigint): void {
     const schedule = this.#reader.schedule(sequence);
+    const { inFlight } = this.#core.committer;
+    if (
+      schedule !== null &&
+      inFlight !== null &&
+      inFlight.lastSequenceOf(schedule.subject) !== sequence
+    ) {
+      // An entry in flight removes or replaces the schedule. The table keeps it, because that entry
+      // may not be committed.
+      return;
+    }
     const draft = schedule && this.#drafted(schedule, dueMicros, now);
     if (schedule === null || draft === null) {
       this.times.remove(sequence);
@@ -303,7 +338,7 @@ export class ScheduleTable {
     if (next === null || target === "") {
       return null;
     }
-    const content = this.#reader.content(schedule);
+    const content = this.#reader.content(schedule, this.#core.view);
     if (content === null) {
       return null;
     }
@@ -321,7 +356,7 @@ export class ScheduleTable {
     draft.clear();
     draft.subject = target;
     draft.setHeaders(block);
-    draft.setBody(content.body);
+    draft.setBody(content.body.slice());
     return draft;
   }
 

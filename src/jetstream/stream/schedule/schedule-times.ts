@@ -162,6 +162,16 @@ export class ScheduleTimes {
     this.#find(sequence)?.replace(this.#at, attemptMicros, packed(due));
   }
 
+  /** Sets the next attempt of an entry that has none. Returns false for any other entry. */
+  resume(sequence: number, attemptMicros: number): boolean {
+    const page = this.#find(sequence);
+    const isSuspended = page?.numbers[this.#at + 1] === never;
+    if (isSuspended) {
+      page.replace(this.#at, attemptMicros, page.numbers[this.#at + 2] ?? 0);
+    }
+    return isSuspended;
+  }
+
   remove(sequence: number): void {
     const page = this.#find(sequence);
     if (page !== null) {

@@ -130,6 +130,22 @@ test("another message on the subject ends the schedule, with headers or without"
   }
 });
 
+test.each([false, true])(
+  "a fired message ends the schedule on its subject; restart: %p",
+  (restarts) => {
+    const rig = new ScheduleRig();
+    rig.schedule(rig.at(5000));
+    rig.repliesTo("s.off", { "Nats-Schedule": rig.at(1000), "Nats-Schedule-Target": "s.schedule" });
+    rig.time.advance(2000);
+    expect(rig.waiting).toHaveLength(2);
+    if (restarts) {
+      rig.restart();
+    }
+    rig.time.advance(20_000);
+    expect(rig.fired).toEqual([]);
+  },
+);
+
 test("a removed or purged schedule no longer fires", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 1s");
