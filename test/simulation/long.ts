@@ -14,6 +14,7 @@ import { MetaRun } from "./meta/meta-run.ts";
 import { MqttRun } from "./mqtt/mqtt-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
 import { ReplicatedRun } from "./replication/replicated-run.ts";
+import { DeadlineRun } from "./streams/runs/deadline-run.ts";
 import { runOf, runWithHistory } from "./streams/runs/stories.ts";
 import { VolumeRun } from "./streams/runs/volume-run.ts";
 import { TierRun } from "./tier/tier-run.ts";
@@ -37,6 +38,7 @@ export const simulations: readonly Kind[] = [
   { name: "meta", share: 3, run: (seed) => play(new MetaRun(seed)) },
   { name: "streams", share: 15, run: (seed) => runWithHistory(runOf(seed)) },
   { name: "cache-loss", share: 1, run: (seed) => runWithHistory(runOf(seed, "cache-loss")) },
+  { name: "deadlines", share: 2, run: (seed) => runWithHistory(new DeadlineRun(seed)) },
   { name: "sequences", share: 8, run: runSequence },
   { name: "volumes", share: 3, run: (seed) => runWithHistory(new VolumeRun(seed)) },
   testFilesKind(
