@@ -1,6 +1,8 @@
 // Decides where a server's JetStream store is, with or without `store_dir`. It only looks at the
 // disk, so that a check of the configuration creates nothing.
 
+import { failureOf } from "../base/server-error.ts";
+import { isStrayName } from "../base/stray-names.ts";
 import { trimEnd } from "../base/trim.ts";
 import type { Options } from "../config/options/options.ts";
 import type { Disk } from "../ports/disk.ts";
@@ -13,6 +15,8 @@ import type { Host } from "../ports/host.ts";
 export const importedName = "midge-data";
 /** The values of TMPDIR that Linux, macOS and Windows have without the user's choice. */
 const systemTemporary = /^\/tmp$|^(?:\/private)?\/var\/folders\/|\/AppData\/Local\/Temp$/;
+/** The files that a store has even without streams. Any other file may hold data. */
+const housekeepingFile = /^\.(?:lock|clean|reserve|scrub|\d+\.spare)$/;
 
 export interface Store {
   /** The absolute `store_dir`, or the directory that takes its place. */
@@ -24,8 +28,8 @@ export interface StoreLocation extends Store {
   /** Whether this is the default in the temporary directory, which the system may clear. */
   readonly isTemporary: boolean;
   /**
-   * The `store_dir` that this server uses if another one has the default store. Null if `store_dir`
-   * is set, or if the server takes any free port.
+   * The `store_dir` that this server uses if another one has the default store, and afterwards as
+   * long as it has data there. Null if `store_dir` is set, or if the server takes any free port.
    */
   readonly ofAddress: string | null;
 }
@@ -40,6 +44,40 @@ export function isImported({ parent, path }: Store): boolean {
   return path.startsWith(`${parent}/${importedName}/`);
 }
 
+/**
+ * Whether a `store_dir` may contain streams, cluster state or pending deletions. An unknown or
+ * unreadable entry counts as data. The list of deletions stays when it is empty, so the caller says
+ * if it knows that they are complete.
+ */
+export function mayHaveData(disk: Disk, storeDir: string, areDeletionsComplete = false): boolean {
+  const hasOnly = (
+    path: string,
+    isUnusedDirectory: (name: string, path: string) => boolean,
+  ): boolean =>
+    disk.list(path).every((name) => {
+      const entry = `${path}/${name}`;
+      return disk.isDirectory(entry) ? isUnusedDirectory(name, entry) : isUnusedFile(name);
+    });
+  const isUnusedFile = (name: string): boolean =>
+    housekeepingFile.test(name) ||
+    isStrayName(name) ||
+    (areDeletionsComplete && name === ".deletions");
+  const isUnusedAccount = (_: string, account: string): boolean =>
+    hasOnly(account, (name, streams) => name === "streams" && hasOnly(streams, isDeleted));
+  let isUnused = !disk.exists(storeDir);
+  failureOf(() => {
+    isUnused ||= hasOnly(
+      storeDir,
+      (name, path) => name === "jetstream" && hasOnly(path, isUnusedAccount),
+    );
+  });
+  return !isUnused;
+}
+
+function isDeleted(streamDirectory: string): boolean {
+  return streamDirectory.startsWith(".gone-");
+}
+
 export function storeLocationOf({ jetStream, client }: Options, host: Host): StoreLocation {
   const { disk, process } = host;
   if (jetStream.storeDir !== null) {
@@ -50,7 +88,8 @@ export function storeLocationOf({ jetStream, client }: Options, host: Host): Sto
   const shared = storeIn(disk, durable ?? `${temporary}/nats`);
   const name = `server-${client.host.replace(/[^\w.-]/g, "_")}-${client.port}`;
   const ofAddress = client.port === 0 ? null : `${shared.parent}/${name}`;
-  const store = ofAddress !== null && disk.exists(ofAddress) ? storeIn(disk, ofAddress) : shared;
+  const store =
+    ofAddress !== null && mayHaveData(disk, ofAddress) ? storeIn(disk, ofAddress) : shared;
   return { ...store, isTemporary: durable === null, ofAddress };
 }
 

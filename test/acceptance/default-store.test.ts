@@ -117,6 +117,46 @@ test("servers on different ports keep their own stores, in whichever order they 
   expect(await streamsOf(await machine.start(one))).toEqual(["A"]);
 });
 
+test.each(["SIGTERM", "SIGKILL"] as const)(
+  "a server that has stored nothing beside another one returns to the default store after %s",
+  async (signal) => {
+    await using machine = new Machine();
+    const [port = 0, other = 0] = freePorts(2);
+    const side = `${machine.state}/server-127.0.0.1-${port}`;
+    let server = await machine.start(port);
+    await create(server, "S");
+    for (let round = 0; round < 3; round++) {
+      await stop(server);
+      const guest = await machine.start(other);
+      const displaced = await machine.start(port);
+      expect(displaced.log()).toContain(`streams are stored in ${side}/`);
+      displaced.signal(signal);
+      await displaced.exited();
+      await stop(guest);
+      expect(existsSync(side)).toBe(signal === "SIGKILL");
+      server = await machine.start(port);
+      expect(await streamsOf(server)).toEqual(["S"]);
+    }
+  },
+  120_000,
+);
+
+test("a second server keeps its directory until its last stream is deleted", async () => {
+  await using machine = new Machine();
+  const [one = 0, other = 0] = freePorts(2);
+  const [first, second] = [await machine.start(one), await machine.start(other)];
+  await create(second, "B");
+  second.signal("SIGKILL");
+  await second.exited();
+  await stop(first);
+  const again = await machine.start(other);
+  expect(again.log()).toContain("instead of the default store");
+  using js = await RawJetStream.open(other);
+  expect(await js.ask("$JS.API.STREAM.DELETE.B")).toMatchObject({ success: true });
+  await stop(again);
+  expect(readdirSync(machine.state)).toEqual(["jetstream"]);
+});
+
 test.each(["shared", "own"])(
   "a server does not start while its predecessor in lame duck mode has the %s store",
   async (store) => {
