@@ -2,9 +2,11 @@
 // runtime's settings. It needs no Unix shell.
 
 import { resolve } from "node:path";
+import { ignoreEarlySignals } from "../src/host/early-signals.ts";
 import { runtimeSettings } from "../src/host/runtime-settings.ts";
 import { setUp } from "./setup.ts";
 
+ignoreEarlySignals();
 setUp();
 const main: string = resolve(import.meta.dir, "../src/cli/main.ts");
 const command: string[] = [process.execPath, main, ...process.argv.slice(2)];

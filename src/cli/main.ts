@@ -33,6 +33,7 @@ import { parseArguments, type Request } from "./arguments.ts";
 import type { Command, Terminal } from "./command.ts";
 import { ReloadReporter, watchReload } from "./reload-report.ts";
 import {
+  deferSignals,
   handleConsoleEvents,
   handleSignals,
   noSignalsMessage,
@@ -206,6 +207,11 @@ function openLog(settings: LogSettings): void {
 }
 
 async function serve(flags: Flags): Promise<number> {
+  // Nothing may be awaited from here until the signals are handled.
+  if (system.hasSignals) {
+    deferSignals(process);
+  }
+  const reporter = new ReloadReporter(createStatusFile());
   const loaded = readOptions(flags);
   for (const warning of loaded.warnings) {
     writeToStandardError(`${warning}\n`);
@@ -226,7 +232,7 @@ async function serve(flags: Flags): Promise<number> {
     host.disk.lockOptions = { isUntilExit: true, waitMillis: maxLockWaitMillis };
   }
   if (system.hasSignals) {
-    handleSignals(process, server, host.log, new ReloadReporter(createStatusFile()));
+    handleSignals(process, server, host.log, reporter);
   } else {
     handleConsoleEvents(process, server, host.log);
   }

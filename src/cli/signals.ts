@@ -36,6 +36,17 @@ export interface SignalSource {
   on(signal: Handled | "SIGBREAK", action: () => void): unknown;
 }
 
+/**
+ * Keeps these signals from ending the process. The runtime delivers a signal in a later turn, so
+ * `handleSignals` receives it if it is called in this one. SIGINT and SIGTERM still end the
+ * process, which may be blocked on a configuration from a pipe.
+ */
+export function deferSignals(source: SignalSource): void {
+  for (const signal of ["SIGHUP", "SIGUSR1", "SIGUSR2"] as const) {
+    source.on(signal, () => undefined);
+  }
+}
+
 export function handleSignals(
   source: SignalSource,
   server: SignalTarget,

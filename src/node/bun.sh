@@ -3,6 +3,11 @@
 # Uses the Bun installed by the `bun` package, found the way Node.js resolves packages, or else the machine's Bun. This is a
 # shell script because Node.js has only an experimental exec. With exec, signals, exit code and process ID are the server's own.
 
+# A server must survive a reload or a log rotation while it loads: see ../host/early-signals.ts.
+case $1:${2:--} in
+  main:-*) trap '' HUP USR1 ;;
+esac
+
 start() {
   bun=$1
   shift
