@@ -9,12 +9,11 @@ import { anyTail } from "../../subjects/tokens.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { Reservation } from "../stream/stream-listener.ts";
+import { maxReservedPatterns, PatternCover } from "./pattern-cover.ts";
 
 const reservationMillis = 3_600_000;
 /** A reservation lasts this much longer, so that it covers the next departures without a write. */
 const marginMillis = 30_000;
-/** More patterns than these are replaced by one that matches all subjects. */
-const maxReservedPatterns = 32;
 
 export interface FormerWorkersDeps {
   readonly clock: Clock;
@@ -25,12 +24,14 @@ export interface FormerWorkersDeps {
 
 export class FormerWorkers {
   readonly #deps: FormerWorkersDeps;
-  /** The monotonic time until which each pattern is reserved. */
-  readonly #until: Map<string, number> = new Map();
+  /** The reserved patterns, on the monotonic clock. */
+  readonly #reserved = new PatternCover();
   /** The patterns of the running workers that a restart would lose, by their names. */
   readonly #volatile: Map<string, readonly string[]> = new Map();
+  /** Covers `#volatile`. While that is long, it also keeps the patterns of workers that left. */
+  #running = new PatternCover();
   readonly #expiry = new Timer();
-  /** Matches the patterns of `#until`. It is built on demand. */
+  /** Matches the patterns of `#reserved`. It is built on demand. */
   #filter: SubjectFilter | null = null;
   #firstEndMillis = Number.POSITIVE_INFINITY;
 
@@ -40,62 +41,51 @@ export class FormerWorkers {
 
   /** An empty list of filters means all subjects. Returns false if the record is unchanged. */
   add(name: string, filters: readonly string[]): boolean {
-    let isChanged = this.#volatile.delete(name) && this.#volatile.size <= maxReservedPatterns;
-    const end = this.#deps.clock.monotonicMillis() + reservationMillis;
-    const covers = (pattern: string): boolean => (this.#until.get(pattern) ?? 0) >= end;
-    for (const pattern of patternsOf(filters)) {
-      if (!covers(pattern) && !covers(anyTail)) {
-        this.#reserve(pattern, reservationMillis + marginMillis);
-        isChanged = true;
+    const isRebuilt = this.#volatile.delete(name) && this.#volatile.size <= maxReservedPatterns;
+    if (isRebuilt) {
+      this.#running = new PatternCover();
+      for (const patterns of this.#volatile.values()) {
+        this.#running.add(patterns, 0);
       }
     }
-    return isChanged;
+    return this.#reserve(patternsOf(filters), reservationMillis, marginMillis) || isRebuilt;
   }
 
   /**
    * Adds a running worker to the record, so that its hour begins when a restart has lost it.
-   * Returns false if the record already covered all subjects, and so is unchanged.
+   * Returns false if the record already covered its subjects, and so is unchanged.
    */
   addVolatile(name: string, filters: readonly string[]): boolean {
-    const coveredAll = this.#volatile.size > maxReservedPatterns;
-    this.#volatile.set(name, patternsOf(filters));
-    return !coveredAll;
+    const patterns = patternsOf(filters);
+    this.#volatile.set(name, patterns);
+    return this.#running.add(patterns, 0);
   }
 
-  #reserve(pattern: string, millis: number): void {
+  /** Returns false if the patterns were already reserved for `millis`. */
+  #reserve(patterns: readonly string[], millis: number, extraMillis = 0): boolean {
     const now = this.#deps.clock.monotonicMillis();
     this.#dropEnded(now);
-    const isFull = this.#until.size >= maxReservedPatterns && !this.#until.has(pattern);
-    if (isFull) {
-      this.#until.clear();
+    const isChanged = this.#reserved.add(patterns, now + millis + extraMillis, now + millis);
+    if (isChanged) {
+      this.#onChanged();
     }
-    const key = isFull ? anyTail : pattern;
-    const until = Math.max(
-      this.#until.get(key) ?? now,
-      now + (isFull ? reservationMillis + marginMillis : millis),
-    );
-    this.#until.set(key, until);
-    this.#firstEndMillis = Math.min(this.#firstEndMillis, until);
-    this.#filter = null;
+    return isChanged;
   }
 
   #dropEnded(now: number): void {
-    if (now < this.#firstEndMillis) {
-      return;
-    }
-    this.#filter = null;
-    this.#firstEndMillis = Number.POSITIVE_INFINITY;
-    for (const [pattern, until] of this.#until) {
-      if (until <= now) {
-        this.#until.delete(pattern);
-      } else {
-        this.#firstEndMillis = Math.min(this.#firstEndMillis, until);
-      }
+    if (now >= this.#firstEndMillis) {
+      this.#reserved.dropEnded(now);
+      this.#onChanged();
     }
   }
 
+  #onChanged(): void {
+    this.#filter = null;
+    this.#firstEndMillis = this.#reserved.firstEndMillis;
+  }
+
   get isEmpty(): boolean {
-    return this.#until.size === 0;
+    return this.#reserved.size === 0;
   }
 
   /** Whether no copy may drain this job now. If so, `onExpired` follows. */
@@ -106,7 +96,7 @@ export class FormerWorkers {
     const { clock, timers, onExpired } = this.#deps;
     const now = clock.monotonicMillis();
     this.#dropEnded(now);
-    this.#filter ??= new SubjectFilter([...this.#until.keys()]);
+    this.#filter ??= new SubjectFilter(this.#reserved.patterns);
     const isReserved = !this.isEmpty && this.#filter.matchesAt(bytes, subjectStart, subjectLength);
     if (isReserved) {
       this.#expiry.ensure(timers, Math.ceil(this.#firstEndMillis - now), onExpired);
@@ -118,26 +108,23 @@ export class FormerWorkers {
     const { clock } = this.#deps;
     const now = clock.monotonicMillis();
     this.#dropEnded(now);
-    const running = new Set(
-      this.#volatile.size > maxReservedPatterns ? [anyTail] : [...this.#volatile.values()].flat(),
-    );
     return [
-      ...[...this.#until].map(
+      ...this.#reserved.entries.map(
         ([pattern, until]): Reservation => [Math.ceil(clock.wallMillis() + until - now), pattern],
       ),
-      ...(running.size > maxReservedPatterns ? [anyTail] : [...running]).map(
-        (pattern): Reservation => [0, pattern],
-      ),
+      ...this.#running.patterns.map((pattern): Reservation => [0, pattern]),
     ];
   }
 
   /** Adds the reservations of a `record` from before a restart, restore or change of leader. */
   load(record: readonly Reservation[]): void {
-    for (const [untilMillis, pattern] of record) {
+    const valid = record.filter(([, pattern]) => isValidSubject(pattern));
+    for (const [untilMillis, rows] of Map.groupBy(valid, ([until]) => until)) {
       const millis =
         untilMillis === 0 ? reservationMillis : untilMillis - this.#deps.clock.wallMillis();
-      if (millis > 0 && isValidSubject(pattern)) {
-        this.#reserve(pattern, Math.min(millis, reservationMillis));
+      if (millis > 0) {
+        const patterns = rows.map(([, pattern]) => pattern);
+        this.#reserve(patterns, Math.min(millis, reservationMillis));
       }
     }
   }

@@ -324,13 +324,7 @@ export class ConsumerSteps {
       this.#model.report("unconfirmed", `${word} of ${sequence}`);
     }
     if (word === "+ACK" || word === "+TERM") {
-      const earlier = consumer.settings["ack_policy"] === "all" ? consumer.deliveries.keys() : [];
-      for (const one of [...earlier, sequence].filter((other) => other <= sequence)) {
-        if (one < sequence && consumer.exhausted.has(one)) {
-          this.#model.lingering.add(one);
-        }
-        this.#model.noteAcknowledged(consumer, one);
-      }
+      this.#noteAcknowledged(consumer, sequence);
     } else if (word === "-NAK") {
       consumer.held.delete(sequence);
       consumer.queued.add(sequence);
@@ -340,6 +334,16 @@ export class ConsumerSteps {
     }
     if (waits && (isNak || word === "+TERM")) {
       await this.#awaitDeadLetters(consumer);
+    }
+  }
+
+  #noteAcknowledged(consumer: ConsumerModel, sequence: number): void {
+    const earlier = consumer.settings["ack_policy"] === "all" ? consumer.deliveries.keys() : [];
+    for (const one of [...earlier, sequence].filter((other) => other <= sequence)) {
+      if (one < sequence && consumer.exhausted.has(one)) {
+        this.#model.lingering.add(one);
+      }
+      this.#model.noteAcknowledged(consumer, one);
     }
   }
 }

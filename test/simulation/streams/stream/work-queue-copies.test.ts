@@ -525,7 +525,46 @@ test("workers can be deleted although their reservations cannot be written", asy
   }
 });
 
-test("a queue reserves all subjects after more workers have gone than it can list", async () => {
+describe.each([1, 3])("a queue that has had many workers (R%d)", (replicas) => {
+  /** Publishes a job for a departed worker and a message for the copy alone. */
+  async function expectOnlyTheJobToWait(queue: Queue, waiting: number): Promise<void> {
+    await queue.sites.request(0, `s.task.${waiting}`);
+    await queue.sites.write(1, "a", 0, 3000);
+    expect(await queue.stored()).toEqual(range(1, waiting).map((job) => 2 * job - 1));
+  }
+
+  test("reserves what their filters have in common, and lets a copy drain the rest", async () => {
+    const queue = await Queue.of(replicas, null);
+    await queue.addArchive();
+    let waiting = 0;
+    for (const [round, [, disturb]] of breaksOf(replicas).entries()) {
+      for (const worker of range(1, 4)) {
+        const filters = range(0, 9).map((at) => `s.task.${round}${worker}${at}`);
+        await queue.putWorker({ filter_subjects: filters });
+        await queue.sites.api("CONSUMER.DELETE.S.W");
+      }
+      await disturb(queue.sites);
+      await queue.sites.settle();
+      await expectOnlyTheJobToWait(queue, ++waiting);
+    }
+  });
+});
+
+test("a restart that loses many workers reserves what their filters have in common", async () => {
+  const queue = await Queue.of(1, null);
+  await queue.addArchive();
+  for (const at of range(1, 40)) {
+    await queue.putWorker({ mem_storage: true, filter_subject: `s.task.${at}` }, `W${at}`);
+  }
+  await queue.putWorker({ mem_storage: true, filter_subject: "s.b" }, "LAST");
+  await queue.sites.run(1000);
+  await queue.sites.restartHub();
+  await queue.sites.request(0, "s.task.40");
+  await queue.sites.write(2, "ab", 0, 3000);
+  await queue.expectToKeep([1, 3]);
+});
+
+test("a queue reserves the subjects of a worker that had more filters than it can list", async () => {
   const queue = await Queue.of(1, null);
   await queue.addArchive();
   await queue.putWorker({ filter_subjects: ["s.a", ...range(1, 300).map((at) => `s.${at}`)] });
