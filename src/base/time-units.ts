@@ -11,3 +11,8 @@ export const nanosPerSecond = 1_000_000_000;
 export const bigNanosPerMicro = 1000n;
 export const bigNanosPerMilli = 1_000_000n;
 export const bigNanosPerSecond = 1_000_000_000n;
+
+/** Rounds, because Go clients reject a whole response in which a duration has a fraction. */
+export function nanosOfMillis(millis: number): number {
+  return Math.round(millis * nanosPerMilli);
+}

@@ -41,6 +41,11 @@ function asInt64(_key: string, value: unknown): unknown {
   return JSON.rawJSON(`${value >= 2 ** 63 ? maxInt64 : BigInt(Math.max(value, -(2 ** 63)))}`);
 }
 
+/** Saturates a duration or a Unix time in nanoseconds, which Go limits to about 292 years. */
+export function atMostInt64(nanos: bigint): bigint {
+  return nanos > maxInt64 ? maxInt64 : nanos;
+}
+
 /** Undefined for "", 0, false, null, and an empty list or map: what `omitempty` leaves out. */
 export function omitEmpty<T>(value: T): T | undefined {
   if (value === null || value === undefined || value === "" || value === 0 || value === false) {

@@ -2,7 +2,7 @@
 
 import { utf8Text } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
-import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
+import { nanosOfMillis, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
 import { omitEmpty } from "../formats/go-json.ts";
@@ -164,7 +164,7 @@ function permissionsBody(permissions: PermissionOptions): object {
     responses: responses
       ? {
           max: responses.max,
-          ttl: responses.millis < 0 ? responses.millis : responses.millis * nanosPerMilli,
+          ttl: responses.millis < 0 ? responses.millis : nanosOfMillis(responses.millis),
         }
       : undefined,
   };

@@ -1,7 +1,7 @@
 // Converts JetStream's configuration, usage and limits into the JSON fields of the server
 // statistics and monitoring endpoints.
 
-import { nanosPerMilli } from "../base/time-units.ts";
+import { nanosOfMillis } from "../base/time-units.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import { omitEmpty } from "../formats/go-json.ts";
 
@@ -56,7 +56,7 @@ export function jetStreamConfigBody(stats: JetStreamStats): object {
     max_memory: stats.maxMemory,
     max_storage: stats.maxStore,
     store_dir: omitEmpty(stats.storeDirectory),
-    sync_interval: syncMillis * nanosPerMilli,
+    sync_interval: nanosOfMillis(syncMillis),
     sync_always: omitEmpty(isAlways),
     domain: omitEmpty(stats.domain),
     compress_ok: omitEmpty(!stats.isDynamic),
@@ -85,11 +85,11 @@ export function jetStreamLimitsBody({ limits }: JetStreamStats): object {
     max_ack_pending: omitEmpty(limits.maxAckPending),
     max_ha_assets: omitEmpty(limits.maxHaAssets),
     default_max_consumers: limits.defaultMaxConsumers || unlimited,
-    max_duplicate_window: omitEmpty(limits.duplicateWindowMillis * nanosPerMilli),
+    max_duplicate_window: omitEmpty(nanosOfMillis(limits.duplicateWindowMillis)),
     max_batch_inflight_per_stream: omitEmpty(batch.maxInflightPerStream),
     max_batch_inflight_total: omitEmpty(batch.maxInflightTotal),
     max_batch_size: omitEmpty(batch.maxMessages),
-    max_batch_timeout: omitEmpty(batch.timeoutMillis * nanosPerMilli),
+    max_batch_timeout: omitEmpty(nanosOfMillis(batch.timeoutMillis)),
   };
 }
 

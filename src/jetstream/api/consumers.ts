@@ -3,7 +3,7 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { NameOrder } from "../../base/name-order.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
-import { omitEmpty } from "../../formats/go-json.ts";
+import { atMostInt64, omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime, zeroTimeNanos } from "../../formats/go-time.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import {
@@ -165,7 +165,7 @@ export function pauseConsumer(call: ApiCall): void {
     call.answer({
       paused: remaining > 0n,
       pause_until: until === null ? zeroTime : goTime(until),
-      pause_remaining: remaining > 0n ? exactNonZero(remaining) : undefined,
+      pause_remaining: remaining > 0n ? exactNonZero(atMostInt64(remaining)) : undefined,
     });
   });
 }

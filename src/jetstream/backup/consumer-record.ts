@@ -6,7 +6,7 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { exactInteger, parseJsonText } from "../../formats/exact-json.ts";
-import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { atMostInt64, goJson, omitEmpty } from "../../formats/go-json.ts";
 import {
   bits64,
   decodeText,
@@ -85,7 +85,7 @@ function stateJson(state: ConsumerBackup): object {
     String(at),
     {
       Sequence: consumerSequence,
-      Timestamp: exactInteger(BigInt(timeMillis) * bigNanosPerMilli),
+      Timestamp: exactInteger(atMostInt64(BigInt(timeMillis) * bigNanosPerMilli)),
     },
   ]);
   return {

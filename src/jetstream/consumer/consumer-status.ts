@@ -1,6 +1,7 @@
 // Defines the consumer status that the JetStream API and the monitoring endpoints report.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
+import { atMostInt64 } from "../../formats/go-json.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
 import type { KeyOrderStatus } from "./order/order-status.ts";
@@ -79,7 +80,7 @@ export function storedStatus(
     waiting: 0,
     pending,
     isPushBound: false,
-    pauseRemainingNanos: pauseLeft > 0n ? pauseLeft : 0n,
+    pauseRemainingNanos: pauseLeft > 0n ? atMostInt64(pauseLeft) : 0n,
     priorityGroups: group === undefined ? [] : [{ group, pinnedClientId: "", pinnedNanos: null }],
     keyOrder: ledger.order &&
       keyOrderOf(config) && {

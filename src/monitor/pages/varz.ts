@@ -1,7 +1,7 @@
 // Renders /varz: general server information. Features that Midge does not implement are shown as
 // disabled.
 
-import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
+import { millisPerSecond, nanosOfMillis, nanosPerMilli } from "../../base/time-units.ts";
 import { authTimeoutMillis, loginTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import { maxConnectLineOf } from "../../config/options/connect-line.ts";
 import type { LinkUrl, MeshOptions } from "../../config/options/link-options.ts";
@@ -55,7 +55,7 @@ function limits(view: ServerView): object {
   return {
     max_connections: options.maxConnections || -1,
     max_subscriptions: omitEmpty(options.maxSubscriptions),
-    ping_interval: options.pingIntervalMillis * nanosPerMilli,
+    ping_interval: nanosOfMillis(options.pingIntervalMillis),
     ping_max: options.pingMax,
     http_host: (options.http ?? options.https)?.host ?? options.client.host,
     http_port: options.https === null ? view.monitorPort() : 0,
@@ -74,7 +74,7 @@ function limits(view: ServerView): object {
     websocket: websocket(view),
     jetstream: jetStreamBody(reportedJetStreamStats(view)),
     tls_timeout: tlsTimeoutMillis(options.tls) / millisPerSecond,
-    write_deadline: options.writeDeadlineMillis * nanosPerMilli,
+    write_deadline: nanosOfMillis(options.writeDeadlineMillis),
     write_timeout: options.writeTimeout === "default" ? undefined : options.writeTimeout,
   };
 }
@@ -92,7 +92,7 @@ function mqtt(view: ServerView): object {
         tls_timeout: tlsTimeoutMillis(options.tls) / millisPerSecond,
         tls_pinned_certs: omitEmpty(options.tls?.pinnedKeys ?? []),
         js_domain: omitEmpty(options.domain ?? ""),
-        ack_wait: omitEmpty(options.ackWaitMillis * nanosPerMilli),
+        ack_wait: omitEmpty(nanosOfMillis(options.ackWaitMillis)),
         max_ack_pending: omitEmpty(options.maxAckPending),
         tls_ocsp_peer_verify: checksOcsp(options.tls),
         tls_cert_not_after: expiry(view, "mqtt"),
@@ -109,7 +109,7 @@ function websocket(view: ServerView): object {
         advertise: omitEmpty(options.advertise ?? ""),
         no_auth_user: omitEmpty(options.noAuthUser ?? ""),
         jwt_cookie: omitEmpty(options.jwtCookie ?? ""),
-        handshake_timeout: omitEmpty(options.handshakeTimeoutMillis * nanosPerMilli),
+        handshake_timeout: omitEmpty(nanosOfMillis(options.handshakeTimeoutMillis)),
         auth_timeout: omitEmpty(options.authTimeoutMillis / millisPerSecond),
         no_tls: omitEmpty(options.noTls),
         tls_map: omitEmpty(options.tls?.mapsUsers ?? false),
@@ -210,8 +210,8 @@ function diskWaits(stats: JetStreamStats | null): object {
   return {
     waiters: waits?.waiters ?? 0,
     waits: waits?.waits ?? 0,
-    wait_time: Math.round((waits?.waitMillis ?? 0) * nanosPerMilli),
-    max_wait_time: Math.round((waits?.maxWaitMillis ?? 0) * nanosPerMilli),
+    wait_time: nanosOfMillis(waits?.waitMillis ?? 0),
+    max_wait_time: nanosOfMillis(waits?.maxWaitMillis ?? 0),
   };
 }
 
@@ -313,7 +313,7 @@ function writeLimitsJson({
   writeTimeout,
 }: Pick<MeshOptions, "writeDeadlineMillis" | "writeTimeout">): object {
   return {
-    write_deadline: omitEmpty(writeDeadlineMillis * nanosPerMilli),
+    write_deadline: omitEmpty(nanosOfMillis(writeDeadlineMillis)),
     write_timeout: writeTimeout === "default" ? undefined : writeTimeout,
   };
 }

@@ -235,3 +235,9 @@ test.each([
   view.options = () => optionsOf(config);
   expect(pageOf(view)["max_connect_line"]).toBe(bytes);
 });
+
+test("durations are whole nanoseconds, as Go clients require", () => {
+  const view = new FakeView();
+  view.options = () => optionsOf('write_deadline: "1001us"');
+  expect(pageOf(view)["write_deadline"]).toBe(1_001_000);
+});

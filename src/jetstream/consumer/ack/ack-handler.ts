@@ -15,6 +15,8 @@ import { AckNumbers } from "./ack-subject.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
+/** The range of a Go duration. The consumer's journal cannot encode delays far beyond it. */
+const maxDelayNanos = 2 ** 63;
 /**
  * The messages that one acknowledgement removes from the stream at once. Further ones are removed
  * in steps.
@@ -528,7 +530,9 @@ export function delayOf(argument: string): number | null {
   }
   const key = Object.keys(parsed.value).find((name) => name.toLowerCase() === "delay");
   const delay = key === undefined ? 0 : parsed.value[key];
-  return typeof delay === "number" && Number.isInteger(delay) ? delay / nanosPerMilli : null;
+  return typeof delay === "number" && Number.isInteger(delay)
+    ? Math.max(-maxDelayNanos, Math.min(delay, maxDelayNanos)) / nanosPerMilli
+    : null;
 }
 
 function startsWith(bytes: Uint8Array, start: number, length: number, word: string): boolean {

@@ -248,6 +248,18 @@ describe.each([1, 3])("with %d servers", (replicas) => {
       await expectSameAfterRestart(stage, infos);
     }));
 
+  test("the remainder of a pause for centuries is the longest duration", () =>
+    play(replicas, async (stage) => {
+      await stage.createStream("S", '"max_msgs":9');
+      await stage.createConsumer("S", "C");
+      const longest = `"pause_remaining":${maxInt64}`;
+      const until = '"pause_until":"9000-01-01T00:00:00Z"';
+      expect(await stage.api("CONSUMER.PAUSE.S.C", until)).toContain(longest);
+      await stage.restart();
+      expect(await stage.api("CONSUMER.INFO.S.C")).toContain(longest);
+      expect(await stage.api("CONSUMER.LIST.S")).toContain(longest);
+    }));
+
   test("an extreme number in a request or a header leaves the stream working", () =>
     play(replicas, async (stage) => {
       const { client, cluster } = stage;

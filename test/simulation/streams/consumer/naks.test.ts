@@ -1,4 +1,4 @@
-// Tests the -NAK of a last delivery, and of a job that was pending while an earlier one was
+// Tests the -NAK of a last delivery, with an extreme delay, and of a job that was pending while an earlier one was
 // retried, also across restarts and changes of leader.
 
 import { describe, expect, test } from "bun:test";
@@ -75,6 +75,21 @@ describe.each([1, 3] as const)("with %d replicas", (replicas) => {
         const { state } = JSON.parse(await story.api(leader, "STREAM.INFO.DEAD", "", "state"));
         expect(state.messages).toBe(round + 1);
       }
+    });
+  });
+
+  test.each(["1e30", "-1e300"])("a delay of %s loses no later acknowledgement", (delay) => {
+    const story = new ConsumerStory(replicas);
+    return story.cluster.play(async () => {
+      let leader = await story.create({ ack_wait: hourNanos });
+      await story.publish(leader, "one", "two");
+      const [one, two] = await story.fetch(leader, 2);
+      expect(await story.acknowledge(leader, one, `-NAK {"delay":${delay}}`)).toBe(true);
+      expect(await story.acknowledge(leader, two)).toBe(true);
+      leader = await failOver(story, replicas, leader);
+      const info = JSON.parse(await story.api(leader, "CONSUMER.INFO.S.C", "", "ack_floor"));
+      expect(info.num_ack_pending).toBe(1);
+      expect(bodiesOf(await story.fetch(leader))).toEqual(delay === "1e30" ? [] : ["one"]);
     });
   });
 
