@@ -34,6 +34,17 @@ export class ConsumerAdmission {
     this.#filters?.set(consumer);
   }
 
+  /**
+   * Keeps the other consumers from taking the filters of an update while it is being stored. Call
+   * it without `next` if the update fails.
+   */
+  onChanging(name: string, next?: ConsumerConfig): void {
+    const consumer = this.#byName.get(name);
+    if (consumer !== undefined) {
+      this.#filters?.set(consumer, next);
+    }
+  }
+
   onDeleted(name: string): void {
     this.#filters?.delete(name);
   }
@@ -71,7 +82,7 @@ export class ConsumerAdmission {
     if (!feedsCopy(config) && this.#hasReached(ofTier, isInTier)) {
       return apiErrors.maximumConsumersLimit;
     }
-    // An update can remove the filter of a work queue's consumer, although it then overlaps others.
+    // A stored consumer may overlap others, because older servers let an update remove its filter.
     const wasOnWorkQueue = state.trackedFrom !== undefined;
     return this.#workQueueFilters()?.checkNew(config, wasOnWorkQueue) ?? null;
   }

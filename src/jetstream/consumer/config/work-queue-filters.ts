@@ -21,12 +21,15 @@ export class WorkQueueFilters {
     }
   }
 
-  /** Adds a consumer, or replaces its filters. */
-  set({ name, config }: NamedConfig): void {
+  /**
+   * Adds a consumer, or replaces its filters. The filters of `next`, an update that may still fail,
+   * are taken too.
+   */
+  set({ name, config }: NamedConfig, next?: ConsumerConfig): void {
     this.delete(name);
     if (!feedsCopy(config)) {
-      const filters = filtersOf(config);
-      this.#add(name, filters.length === 0 ? [anyTail] : filters);
+      const patterns = patternsOf(config);
+      this.#add(name, next === undefined ? patterns : [...patterns, ...patternsOf(next)]);
     }
   }
 
@@ -47,13 +50,7 @@ export class WorkQueueFilters {
     if (config.deliverPolicy !== "all") {
       return apiErrors.consumerWqConsumerNotDeliverAll;
     }
-    if (mayOverlap) {
-      return null;
-    }
-    if (this.#byName.size > 0 && filtersOf(config).length === 0) {
-      return apiErrors.consumerWqMultipleUnfiltered;
-    }
-    return this.#checkOverlap(config);
+    return mayOverlap ? null : this.#checkOverlap(config);
   }
 
   /** Checks the new filters of the consumer `name` against those of the other consumers. */
@@ -71,7 +68,11 @@ export class WorkQueueFilters {
   }
 
   #checkOverlap(config: ConsumerConfig): ApiError | null {
-    return this.#names.collides(filtersOf(config)) ? apiErrors.consumerWqConsumerNotUnique : null;
+    const filters = filtersOf(config);
+    if (this.#byName.size > 0 && filters.length === 0) {
+      return apiErrors.consumerWqMultipleUnfiltered;
+    }
+    return this.#names.collides(filters) ? apiErrors.consumerWqConsumerNotUnique : null;
   }
 
   #add(name: string, filters: readonly string[]): void {
@@ -80,4 +81,9 @@ export class WorkQueueFilters {
       this.#names.add(filter, name);
     }
   }
+}
+
+function patternsOf(config: ConsumerConfig): readonly string[] {
+  const filters = filtersOf(config);
+  return filters.length === 0 ? [anyTail] : filters;
 }

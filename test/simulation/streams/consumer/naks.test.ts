@@ -1,5 +1,5 @@
-// Tests the -NAK of a last delivery, with an extreme delay, and of a job that was pending while an earlier one was
-// retried, also across restarts and changes of leader.
+// Tests the -NAK of a last delivery, with an extreme delay, and of a job that was pending while an
+// earlier one was retried, also across restarts and changes of leader.
 
 import { describe, expect, test } from "bun:test";
 import { bodiesOf, ConsumerStory, orderedByKey } from "../support/consumer-story.ts";

@@ -1,6 +1,9 @@
 // Tests that the filters which a work queue treats as taken follow the changes of its consumers.
 
-import { expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
+import { WorkQueueFilters } from "../../../../src/jetstream/consumer/config/work-queue-filters.ts";
+import { ip } from "../../cluster/configured-servers.ts";
+import { CopySites } from "../support/copy-sites.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 import { createBucket, success } from "../support/watcher.ts";
 
@@ -37,3 +40,89 @@ test.each([1, 3])(
     });
   },
 );
+
+/** Creates or updates a consumer, and returns the error code, or 0. */
+async function putWorker(sites: CopySites, name: string, settings: object): Promise<number> {
+  const reply = await sites.request(
+    0,
+    `$JS.API.CONSUMER.CREATE.S.${name}`,
+    requestOf(name, settings),
+  );
+  return (reply["error"] as { err_code: number } | undefined)?.err_code ?? 0;
+}
+
+function requestOf(name: string, settings: object): object {
+  const config = { durable_name: name, ack_policy: "explicit", ...settings };
+  return { stream_name: "S", config };
+}
+
+describe.each([1, 3])("a work queue with %d replicas", (replicas) => {
+  async function withWorkers(...names: readonly string[]): Promise<CopySites> {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects: ["s.>"], retention: "workqueue" });
+    for (const name of names) {
+      expect(await putWorker(sites, name, { filter_subject: `s.${name}` })).toBe(0);
+    }
+    return sites;
+  }
+
+  test("lets only its last worker remove its filter, also beside a copy", async () => {
+    const sites = await withWorkers("a", "b");
+    await sites.create("COPY", { sources: [{ name: "S" }] });
+    expect(await putWorker(sites, "a", {})).toBe(10099);
+    await sites.restartHub();
+    expect(await putWorker(sites, "a", {})).toBe(10099);
+    await sites.api("CONSUMER.DELETE.S.b");
+    expect(await putWorker(sites, "a", {})).toBe(0);
+  });
+
+  test("keeps stored workers that overlap, and lets them be updated and separated", async () => {
+    const sites = await withWorkers("a", "b");
+    {
+      // Releases up to 2.0 accept this update.
+      using _ = spyOn(WorkQueueFilters.prototype, "checkChanged").mockReturnValue(null);
+      expect(await putWorker(sites, "a", {})).toBe(0);
+    }
+    await sites.restartHub();
+    await sites.restore(await sites.backUp());
+    expect(await sites.api("CONSUMER.NAMES.S")).toMatchObject({ consumers: ["a", "b"] });
+    expect(await putWorker(sites, "a", { max_deliver: 5 })).toBe(0);
+    expect(await putWorker(sites, "a", { filter_subject: "s.a" })).toBe(0);
+  });
+
+  test.each([
+    ["a creation", [], {}],
+    ["an update", ["b"], { filter_subject: "s.c" }],
+  ])(
+    "refuses %s that overlaps an update which is still being stored",
+    async (_, more, settings) => {
+      const sites = await withWorkers("a", ...more);
+      const client = sites.client(0, "a");
+      await sites.run(20);
+      const put = (name: string, wanted: object) =>
+        client.request(
+          `$JS.API.CONSUMER.CREATE.S.${name}`,
+          JSON.stringify(requestOf(name, wanted)),
+          "",
+          5000,
+        );
+      const replies = await sites.finish(
+        Promise.all([put("a", settings), put("b", { filter_subject: "s.c" })]),
+      );
+      const codes = replies.map((reply) => JSON.parse(reply?.body ?? "").error?.err_code ?? 0);
+      expect(codes).toEqual([0, 10100]);
+    },
+  );
+});
+
+test("the filter of an update that cannot be stored is free again", async () => {
+  const sites = await CopySites.of(1);
+  await sites.create("S", { subjects: ["s.>"], retention: "workqueue" });
+  await putWorker(sites, "a", { filter_subject: "s.a" });
+  const { disk } = sites.simulation.machine(ip(0));
+  disk.fault = (action): string | null => (action === "write" ? "ENOSPC" : null);
+  expect(await putWorker(sites, "a", { filter_subject: "s.b" })).not.toBe(0);
+  disk.fault = (): null => null;
+  expect(await putWorker(sites, "b", { filter_subject: "s.b" })).toBe(0);
+  expect(await putWorker(sites, "c", { filter_subject: "s.a" })).toBe(10100);
+});

@@ -1,7 +1,8 @@
 // Tests a work queue that has both a worker and a mirror or sourcing stream. Each of them must get
 // every job, and the queue must remove a job only when both have finished it.
 
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { WorkQueueFilters } from "../../../../src/jetstream/consumer/config/work-queue-filters.ts";
 import { presentIn } from "../../../support/sequences/stream-steps.ts";
 import { ip } from "../../cluster/configured-servers.ts";
 import type { Received } from "../../host/simulated-client.ts";
@@ -334,7 +335,11 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
   test("one acknowledgement still finishes a job that two workers match", async () => {
     const queue = await Queue.of(replicas, { filter_subject: "s.a" });
     await queue.putWorker({ filter_subject: "s.b" }, "ALL");
-    await queue.putWorker({}, "ALL");
+    {
+      // Releases up to 2.0 accept this update, so a store may contain its result.
+      using _ = spyOn(WorkQueueFilters.prototype, "checkChanged").mockReturnValue(null);
+      await queue.putWorker({}, "ALL");
+    }
     await queue.addArchive(full);
     await queue.sites.write(3);
     expect(await queue.work(9)).toEqual(range(1, 3));

@@ -226,4 +226,7 @@ test("consumers of a work queue cannot overlap", () => {
   expect(
     new WorkQueueFilters([a, whole]).checkChanged("A", filled({ filterSubject: "s.c" }))?.errCode,
   ).toBe(10100);
+  const other = { name: "B", config: filled({ filterSubject: "s.b" }) };
+  expect(new WorkQueueFilters([a, other]).checkChanged("A", filled({}))?.errCode).toBe(10099);
+  expect(new WorkQueueFilters([a]).checkChanged("A", filled({}))).toBeNull();
 });
