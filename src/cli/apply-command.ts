@@ -77,10 +77,11 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     );
     return 1;
   }
+  const warn = (text: string): void => void deps.fail(printable(`warning: ${text}`));
   for (const warning of await reconciler.checkPermissions(changes, assets)) {
-    deps.fail(printable(`warning: ${warning}`));
+    warn(warning);
   }
-  const outcomes = await reconciler.perform(changes, assets);
+  const outcomes = await reconciler.perform(changes, assets, warn);
   const errors = [
     ...outcomes.flatMap(errorsOf),
     ...outcomes.flatMap(({ returned }) => returned ?? []),

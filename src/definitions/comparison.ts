@@ -6,6 +6,8 @@ import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Definition } from "./definition.ts";
 import { type Difference, differencesOf } from "./differences.ts";
+import { time } from "./field-kinds.ts";
+import { isPausedForCopies } from "./pause-deadline.ts";
 import {
   hasPendingRetention,
   pendingRetentionKey,
@@ -20,7 +22,7 @@ export type Comparison = { readonly definition: Definition } & (
       readonly kind: "different";
       readonly config: JsonObject;
       readonly differences: readonly Difference[];
-      /** The stream's creation in steps is incomplete. The first difference is the last step. */
+      /** A creation in steps is incomplete. The first difference is the last step. */
       readonly isInterrupted: boolean;
     }
   | { readonly kind: "failed"; readonly failure: ApiFailure }
@@ -44,15 +46,23 @@ export function comparisonOf(
       : { definition, kind: "failed", failure: reply.refusal };
   }
   const config = reply.value;
-  const isInterrupted = definition.consumer === null && hasPendingRetention(config);
-  const completed = isInterrupted ? withFinalRetention(definition, config) : config;
+  const isPending = definition.consumer === null && hasPendingRetention(config);
+  const isPaused = isPausedForCopies(config);
+  const isInterrupted = isPending || isPaused;
+  const completed = isPending ? withFinalRetention(definition, config) : config;
   const differences = [
-    ...(isInterrupted ? [lastStep(config, completed)] : []),
+    ...(isPending ? [lastStep(config, completed)] : []),
+    ...(isPaused ? [resumptionOf(config)] : []),
     ...differencesOf(definition, completed, context),
   ];
   return differences.length === 0
     ? { definition, kind: "equal" }
     : { definition, kind: "different", config, differences, isInterrupted };
+}
+
+function resumptionOf({ pause_until }: JsonObject): Difference {
+  const [current, defined] = [time.print(pause_until), time.print(undefined)];
+  return { field: "pause_until", current, defined, risk: null };
 }
 
 /** The step needs no `--force`, because the stream was never meant to keep more messages. */

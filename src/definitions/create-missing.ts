@@ -1,6 +1,6 @@
 // Creates the defined streams and consumers that a starting server lacks, and logs those that
-// differ from their definitions. Its only update completes an interest stream that is created in
-// steps, so a restart cannot undo an edit.
+// differ from their definitions. Its only updates complete an interest stream or a worker that is
+// created in steps, so a restart cannot undo an edit.
 
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import type { Log } from "../ports/log.ts";
@@ -84,14 +84,17 @@ export async function createMissing(
     if (change.differences.length > steps) {
       warn(definition, change.differences.slice(steps), 'run "midge apply" to update it');
     }
-    const blocker = failedLookups.get(definition.stream);
+    const blocker = definition.consumer === null && failedLookups.get(definition.stream);
     if (change.isInterrupted && blocker) {
       fail(definition, "create", { ...blocker, description: awaitsReaders });
     } else if (change.isInterrupted) {
       changes.push({ ...change, differences: change.differences.slice(0, steps) });
     }
   }
-  for (const { change, failure, overridden } of await reconciler.perform(changes, file)) {
+  const outcomes = await reconciler.perform(changes, file, (text) =>
+    log.warn(`Definitions: ${text}`),
+  );
+  for (const { change, failure, overridden } of outcomes) {
     if (failure !== null) {
       fail(change.definition, "create", failure);
       continue;

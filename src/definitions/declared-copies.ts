@@ -1,5 +1,5 @@
 // Finds the mirrors and sources that a file declares for its streams, and waits until they have
-// connected. Only then does an interest stream keep its messages for them.
+// connected. Only then does an interest stream or a work queue keep its messages for them.
 
 import type { Result } from "../base/result.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
@@ -54,12 +54,17 @@ function localOriginsIn({ mirror, sources }: JsonObject): readonly JsonObject[] 
     .filter(({ external }) => !external);
 }
 
+export function maxWaitMillisFor({ isOlderThanOrigin }: AwaitedCopy): number {
+  return isOlderThanOrigin ? maxReconnectMillis : maxConnectMillis;
+}
+
 /** Resolves with null once the copy has its consumer on the origin, or does not name the origin. */
 export async function awaitConnection(
-  { origin, copy, isOlderThanOrigin }: AwaitedCopy,
+  awaited: AwaitedCopy,
   observer: StreamObserver,
 ): Promise<ApiFailure | null> {
-  const maxWaitMillis = isOlderThanOrigin ? maxReconnectMillis : maxConnectMillis;
+  const { origin, copy, isOlderThanOrigin } = awaited;
+  const maxWaitMillis = maxWaitMillisFor(awaited);
   const ofOrigin = (all: JsonObject): readonly Fields[] =>
     localOriginsIn(all).flatMap((one) => (one["name"] === origin ? new Fields(one) : []));
   for (let waitedMillis = 0; ;) {

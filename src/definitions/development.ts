@@ -52,7 +52,8 @@ export async function applySafeUpdates(
   const changes = (await reconciler.compare(safe))
     .filter(isChange)
     .filter((change) => skipUnsafe(change).length === 0);
-  for (const { change, failure, returned } of await reconciler.perform(changes, safe)) {
+  const outcomes = await reconciler.perform(changes, safe, (text) => lines.push(text));
+  for (const { change, failure, returned } of outcomes) {
     const differences = differencesIn(change);
     if (differences.length > 0 && failure !== null) {
       skip(change, differences, failure.description);

@@ -8,21 +8,16 @@ import { extensionIn } from "../client/midge-extension.ts";
 import { shareSubjects } from "../config/subject-lists.ts";
 import { Fields } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
-import { awaitConnection, type StreamObserver } from "./declared-copies.ts";
+import { awaitConnection } from "./declared-copies.ts";
 import { inParallel } from "./in-parallel.ts";
-import { failed, type Outcome, outcomeOf, type Send } from "./outcome.ts";
+import { failed, type Outcome, outcomeOf } from "./outcome.ts";
+import { PausedWorkers, type PausingDeps } from "./paused-workers.ts";
 import { hasPendingRetention, withFinalRetention } from "./pending-retention.ts";
 import type { Completion, Opening, Plan, Readers, Step, Write } from "./plan.ts";
 import { type MissingReader, StagedStreams } from "./staged-streams.ts";
 import { filtersOf } from "./update-rules.ts";
 
 export const awaitsReaders = "it has limits retention until all its consumers exist";
-
-export interface ExecutorDeps extends StreamObserver {
-  readonly send: Send;
-  /** False if nats-server may respond. */
-  readonly isOwnServer: boolean;
-}
 
 /**
  * Continues after a failure, except with the changes that depend on it. Returns the outcomes in the
@@ -31,7 +26,7 @@ export interface ExecutorDeps extends StreamObserver {
 export async function execute(
   changes: readonly Change[],
   plan: Plan,
-  deps: ExecutorDeps,
+  deps: PausingDeps,
 ): Promise<readonly Outcome[]> {
   const executor = new Executor(plan, deps);
   let due: ReadonlySet<Change> | null = null;
@@ -49,18 +44,20 @@ export async function execute(
 }
 
 class Executor {
-  readonly #deps: ExecutorDeps;
+  readonly #deps: PausingDeps;
   readonly #plan: Plan;
   readonly #staged: StagedStreams;
+  readonly #workers: PausedWorkers;
   readonly #writes: Map<Change, Outcome> = new Map();
   readonly #completions: Map<Change, Outcome> = new Map();
   /** The result of the latest attempt to create each stream: its failure, or null. */
   readonly #creations: Map<string, ApiFailure | null> = new Map();
 
-  constructor(plan: Plan, deps: ExecutorDeps) {
+  constructor(plan: Plan, deps: PausingDeps) {
     this.#deps = deps;
     this.#plan = plan;
     this.#staged = new StagedStreams(plan.staged, deps.send);
+    this.#workers = new PausedWorkers(deps);
   }
 
   /** An interrupted creation is completed even after a rejected update, which is still reported. */
@@ -92,6 +89,12 @@ class Executor {
           (opening) => this.#open(opening),
         );
         return;
+      case "resume":
+        await inParallel(
+          step.completions.filter(({ change }) => isDue(change) && this.#awaitsResumption(change)),
+          (completion) => this.#resume(completion),
+        );
+        return;
       case "complete":
       case "completeOnNatsServer": {
         const completions = step.completions.filter(
@@ -113,7 +116,7 @@ class Executor {
   }
 
   async #write(write: Write): Promise<void> {
-    const { change, config, after } = write;
+    const { change, config, after, pauseMillis } = write;
     const { stream, consumer } = change.definition;
     const action = change.kind === "missing" ? "create" : "update";
     if (consumer === null) {
@@ -127,12 +130,32 @@ class Executor {
       }
       return;
     }
-    const body = { stream_name: stream, config, action };
     const blocker = this.#blockerOf(change, after) ?? (await this.#missingSuccessorOf(write));
-    const outcome = blocker
-      ? failed(change, blocker)
-      : outcomeOf(change, await this.#deps.send(`CONSUMER.CREATE.${stream}.${consumer}`, body));
-    this.#writes.set(change, outcome);
+    if (blocker) {
+      this.#writes.set(change, failed(change, blocker));
+      return;
+    }
+    const sent = pauseMillis ? await this.#workers.withPause(change, config, pauseMillis) : config;
+    const body = { stream_name: stream, config: sent, action };
+    const reply = await this.#deps.send(`CONSUMER.CREATE.${stream}.${consumer}`, body);
+    this.#writes.set(change, outcomeOf(change, reply));
+  }
+
+  #awaitsResumption(change: Change): boolean {
+    const exists = change.kind === "different" || this.#writes.get(change)?.failure === null;
+    return (
+      exists && this.#workers.isPaused(change) && this.#completions.get(change)?.failure !== null
+    );
+  }
+
+  async #resume(completion: Completion): Promise<void> {
+    const { change } = completion;
+    const [missing] = await this.#missingOf(completion);
+    const outcome =
+      missing === undefined
+        ? await this.#workers.resume(change)
+        : this.#workers.leavePaused(change, "lacks", missing.failure);
+    this.#completions.set(change, outcome);
   }
 
   #blockerOf(change: Change, after: Change | undefined): ApiFailure | null {

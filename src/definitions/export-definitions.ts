@@ -15,6 +15,7 @@ import {
 import type { FieldKinds } from "./field-kinds.ts";
 import { consumerFields, streamFields } from "./fields.ts";
 import { inParallel } from "./in-parallel.ts";
+import { isPausedForCopies } from "./pause-deadline.ts";
 import { definitionsText } from "./write-definitions.ts";
 
 /** Shorter than the idle timeout of the monitoring port, on which the dashboard waits. */
@@ -127,7 +128,9 @@ class Export {
     }
     const { pause_until, ...config } = this.#configIn(info.value, label, consumerFields);
     // The time of a pause stays in the configuration after the pause has ended.
-    return info.value["paused"] ? { ...config, pause_until } : config;
+    return info.value["paused"] && !isPausedForCopies({ pause_until })
+      ? { ...config, pause_until }
+      : config;
   }
 
   /** A newer server may report settings that a definitions file cannot have. */

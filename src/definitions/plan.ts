@@ -3,7 +3,7 @@
 
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
-import { type AwaitedCopy, copiesIn } from "./declared-copies.ts";
+import { type AwaitedCopy, copiesIn, maxWaitMillisFor } from "./declared-copies.ts";
 import type { Definition } from "./definition.ts";
 import { updatedConfig } from "./differences.ts";
 import { withPendingRetention } from "./pending-retention.ts";
@@ -21,6 +21,9 @@ import {
 } from "./staged-updates.ts";
 import { originsIn, risks, textsIn } from "./update-rules.ts";
 
+const pauseMarginMillis = 15_000;
+const pauseMillisPerChange = 100;
+
 /** Creates or updates one stream or consumer. */
 export interface Write {
   readonly change: Change;
@@ -31,6 +34,8 @@ export interface Write {
   readonly after?: Change;
   /** For a consumer that gives up subjects: the readers that may take them over. */
   readonly successors?: Readers;
+  /** For a new worker of a queue: how long it waits for the queue's copies, at most. */
+  readonly pauseMillis?: number;
 }
 
 /** The consumers and copies without which a stream would drop messages. */
@@ -40,7 +45,10 @@ export interface Readers {
   readonly copies: readonly (AwaitedCopy & { readonly change: Change | null })[];
 }
 
-/** Gives a stream that is created in steps its final retention, once its readers exist. */
+/**
+ * Gives a stream that is created in steps its final retention, or resumes a paused worker, once the
+ * readers exist.
+ */
 export interface Completion extends Readers {
   readonly change: Change;
 }
@@ -59,7 +67,7 @@ export type Step =
   | { readonly kind: "write"; readonly writes: readonly Write[] }
   | { readonly kind: "open"; readonly openings: readonly Opening[] }
   | {
-      readonly kind: "complete" | "completeOnNatsServer";
+      readonly kind: "complete" | "completeOnNatsServer" | "resume";
       readonly completions: readonly Completion[];
     };
 
@@ -89,40 +97,85 @@ export function planOf(
   const readersOf = readersIn(changes, definitions, copies, firstParts);
   const stepwise = createdInSteps(changes, definitions).difference(createOnly);
   const isInSteps = (change: Change): boolean =>
-    change.kind === "missing"
-      ? change.definition.consumer === null && stepwise.has(change.definition.stream)
-      : change.isInterrupted;
+    change.definition.consumer === null &&
+    (change.kind === "missing" ? stepwise.has(change.definition.stream) : change.isInterrupted);
+  const queues = namesWithRetention(definitions, "workqueue");
+  const resumptions = resumptionsIn(changes, queues, readersOf);
+  const pauses = new Map(resumptions.map((one) => [one.change, pauseMillisOf(one, changes)]));
   const wholes = new Map(narrowings.map(({ change }) => [firstParts.get(change), change]));
   const write = (change: Change): Write => {
     const whole = wholes.get(change);
-    return { ...writeOf(change, isInSteps(change)), ...(whole && { whole }) };
+    const pauseMillis = change.kind === "missing" && pauses.get(change);
+    return {
+      ...writeOf(change, isInSteps(change)),
+      ...(whole && { whole }),
+      ...(pauseMillis && { pauseMillis }),
+    };
   };
   const completionsIn = (list: readonly Change[], isOrigin: boolean): readonly Completion[] =>
     list
       .filter((change) => isInSteps(change) && copies.has(change.definition.stream) === isOrigin)
       .map((change) => ({ change, ...readersOf(change) }));
-  const rounds = [...roundsOf(first, namesWithRetention(definitions, "workqueue"))].flatMap(
-    (round): Step[] => {
-      const stages = Map.groupBy(round.filter(needsWrite), stageOf);
-      return [
-        ...stageOrder.map(
-          (name) => ({ kind: "write", writes: stages.get(name)?.map(write) ?? [] }) as const,
-        ),
-        { kind: "complete", completions: completionsIn(round, false) },
-        { kind: "completeOnNatsServer", completions: completionsIn(round, true) },
-      ];
-    },
-  );
+  const rounds = [...roundsOf(first, queues)].flatMap((round): Step[] => {
+    const stages = Map.groupBy(round.filter(needsWrite), stageOf);
+    return [
+      ...stageOrder.map(
+        (name) => ({ kind: "write", writes: stages.get(name)?.map(write) ?? [] }) as const,
+      ),
+      { kind: "complete", completions: completionsIn(round, false) },
+      { kind: "completeOnNatsServer", completions: completionsIn(round, true) },
+    ];
+  });
   const openings = staged
     .filter(({ awaitsReaders }) => awaitsReaders)
     .map((update) => ({ update, ...readersOf(update.change) }));
   const steps: Step[] = [
     ...rounds,
     ...[...wavesOf(openings)].map((wave) => ({ kind: "open", openings: wave }) as const),
+    { kind: "resume", completions: resumptions },
     { kind: "write", writes: narrowings.map((one) => withSuccessors(one, readersOf)) },
     { kind: "complete", completions: completionsIn(changes, true) },
   ];
   return { steps: steps.filter((step) => !isEmpty(step)), staged, firstParts };
+}
+
+/**
+ * Selects the new workers of the `queues` to which a copy has yet to connect, and the workers that
+ * an interrupted run has left paused. A pause in the file takes precedence.
+ */
+function resumptionsIn(
+  changes: readonly Change[],
+  queues: ReadonlySet<string>,
+  readersOf: (change: Change) => Readers,
+): readonly Completion[] {
+  const created = namesOf(
+    changes.filter(({ kind, definition }) => kind === "missing" && definition.consumer === null),
+  );
+  return changes.flatMap((change) => {
+    const { stream, consumer, initial } = change.definition;
+    const isCandidate =
+      change.kind === "missing"
+        ? queues.has(stream) && !initial["pause_until"]
+        : change.isInterrupted;
+    if (consumer === null || !isCandidate) {
+      return [];
+    }
+    const copies = readersOf(change)
+      .copies.filter((copy) => change.kind === "different" || created.has(stream) || copy.change)
+      .map((copy) => ({
+        ...copy,
+        isOlderThanOrigin: copy.isOlderThanOrigin && created.has(stream),
+      }));
+    return change.kind === "missing" && copies.length === 0
+      ? []
+      : { change, consumers: [], copies };
+  });
+}
+
+/** The deadline matters only if the run is interrupted, so it allows for slow requests. */
+function pauseMillisOf({ copies }: Completion, changes: readonly Change[]): number {
+  const waitMillis = copies.reduce((most, copy) => Math.max(most, maxWaitMillisFor(copy)), 0);
+  return waitMillis + pauseMarginMillis + changes.length * pauseMillisPerChange;
 }
 
 function isEmpty(step: Step): boolean {
@@ -351,7 +404,7 @@ function earlyUpdateOf(change: Change): readonly Change[] {
 function awaitsInterestRetention(change: Change): boolean {
   return change.kind === "missing"
     ? change.definition.given["retention"] === "interest"
-    : change.isInterrupted;
+    : change.isInterrupted && change.definition.consumer === null;
 }
 
 function originsOf({ definition }: Change): readonly string[] {

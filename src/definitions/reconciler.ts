@@ -35,6 +35,8 @@ export class Reconciler {
    * instead of timing out one after another.
    */
   #silence: { readonly failure: ApiFailure; readonly count: number } | null = null;
+  /** The consecutive probes without a response, for streams and for consumers, limited likewise. */
+  readonly #probeTimeouts: Map<string, number> = new Map();
 
   /**
    * `isOwnServer` is for a server's internal client. Any other client may reach the JetStream of
@@ -59,7 +61,7 @@ export class Reconciler {
       const reply =
         consumer === null || !ofStream.ok
           ? ofStream
-          : await this.#request(`CONSUMER.INFO.${stream}.${consumer}`);
+          : consumerConfigIn(await this.#responseTo(`CONSUMER.INFO.${stream}.${consumer}`));
       return comparisonOf(definition, reply, {
         definedSubjects,
         isMidge: this.#isOwnServer || (info.ok && extensionIn(info.value) !== null),
@@ -78,17 +80,13 @@ export class Reconciler {
   ): Promise<readonly string[]> {
     const warnings = await inParallel([...createdInSteps(changes, definitions)], async (stream) => {
       // An update without a configuration is invalid, so it changes nothing.
-      const operation = `STREAM.UPDATE.${stream}`;
-      const reply = await this.#request(operation);
-      // A link that denies the subject reports no violation, so only a response shows permission.
-      if (reply.ok || reply.refusal.code !== null) {
+      const obstacle = await this.#probe(`STREAM.UPDATE.${stream}`);
+      if (obstacle === null) {
         return [];
       }
       this.#createOnly.add(stream);
-      return `stream ${stream} drops any message that arrives before its consumers and copies exist, because the user cannot reach ${this.#prefix}.${operation}: ${reply.refusal.description}`;
+      return `stream ${stream} drops any message that arrives before its consumers and copies exist, because ${obstacle}`;
     });
-    // A denied request can time out although the server responds to all others.
-    this.#silence = null;
     return warnings.flat();
   }
 
@@ -99,15 +97,37 @@ export class Reconciler {
   async perform(
     changes: readonly Change[],
     definitions: readonly Definition[],
+    warn: (text: string) => void,
   ): Promise<readonly Outcome[]> {
     const send: Send = (operation, body) => this.#request(operation, body);
     const outcomes = await execute(changes, planOf(changes, definitions, this.#createOnly), {
       send,
       describe: (stream) => this.#describe(stream),
       pause: (millis) => this.#client.pause(millis),
+      probe: (operation, body) => this.#probe(operation, body),
+      warn,
       isOwnServer: this.#isOwnServer,
     });
     return returnSubjects(outcomes, send);
+  }
+
+  /** A link that denies the subject reports no violation, so only a response shows permission. */
+  async #probe(operation: string, body?: JsonObject): Promise<string | null> {
+    const obstacle = (error: string): string =>
+      `the user cannot reach ${this.#prefix}.${operation}: ${error}`;
+    const [kind = ""] = operation.split(".");
+    if ((this.#probeTimeouts.get(kind) ?? 0) >= maxConcurrentRequests) {
+      return obstacle(timeoutError);
+    }
+    const reply = await this.#request(operation, body);
+    // A denied request can time out although the server responds to all others.
+    this.#silence = null;
+    const cause = reply.ok || reply.refusal.code !== null ? null : reply.refusal.description;
+    this.#probeTimeouts.set(
+      kind,
+      cause === timeoutError ? (this.#probeTimeouts.get(kind) ?? 0) + 1 : 0,
+    );
+    return cause === null ? null : obstacle(cause);
   }
 
   #describe(stream: string): Promise<Result<JsonObject, ApiFailure>> {
@@ -145,4 +165,12 @@ export class Reconciler {
 
 function configIn(reply: Result<JsonObject, ApiFailure>): Result<JsonObject, ApiFailure> {
   return reply.ok ? accepted(new Fields(reply.value).object("config") ?? {}) : reply;
+}
+
+/** Omits the time of a pause that has ended, which the configuration still has. */
+function consumerConfigIn(reply: Result<JsonObject, ApiFailure>): Result<JsonObject, ApiFailure> {
+  const config = configIn(reply);
+  return config.ok && reply.ok && !reply.value["paused"]
+    ? accepted({ ...config.value, pause_until: undefined })
+    : config;
 }

@@ -31,6 +31,8 @@ async function run(
   const changes = changesBetween(stored, wanted);
   const outcomes = await execute(changes, planOf(changes, definitionsIn(wanted), new Set()), {
     isOwnServer: true,
+    probe: async () => null,
+    warn: () => undefined,
     pause: async (millis) => {
       waitedMillis += millis;
     },

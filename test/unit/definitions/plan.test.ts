@@ -4,10 +4,10 @@ import { hasPendingRetention } from "../../../src/definitions/pending-retention.
 import { planOf, type Readers, type Step, type Write } from "../../../src/definitions/plan.ts";
 import { changesBetween, definitionsIn, interest, nameOf, pending } from "./stored-streams.ts";
 
-function writeText({ change, config }: Write): string {
+function writeText({ change, config, pauseMillis }: Write): string {
   const name = `${nameOf(change)}${hasPendingRetention(config) ? " pending" : ""}`;
   return change.kind === "missing"
-    ? `create ${name}`
+    ? `create ${name}${pauseMillis ? ` paused for ${Math.floor(pauseMillis / 1000)}s` : ""}`
     : `update ${name} (${change.differences.map(({ field }) => field).join(" ")})`;
 }
 
@@ -23,7 +23,8 @@ function textOf(step: Step): string {
     case "open":
       return step.openings.map((one) => readersText("open", one.update.change, one)).join(", ");
     case "complete":
-      return step.completions.map((one) => readersText("complete", one.change, one)).join(", ");
+    case "resume":
+      return step.completions.map((one) => readersText(step.kind, one.change, one)).join(", ");
     default:
       return `on nats-server, complete ${step.completions.map(({ change }) => nameOf(change)).join(" ")}`;
   }
@@ -38,6 +39,7 @@ function stepsBetween(
   return planOf(changes, definitionsIn(wanted), new Set(createOnly)).steps.map(textOf);
 }
 
+const queue = "retention: workqueue, consumers: [{ name: c }]";
 const fromS = "sources: [{ name: S }]";
 
 test.each<[name: string, stored: string, wanted: string, steps: string[]]>([
@@ -115,10 +117,28 @@ test.each<[name: string, stored: string, wanted: string, steps: string[]]>([
     ["create T.c", "open T if T.c", "open S if T.c if T"],
   ],
   [
-    "the workers of a queue precede its copy",
+    "the workers of a queue precede its copy, and are paused until it has connected",
     "",
-    `{ name: A, ${fromS} }, { name: S, retention: workqueue, consumers: [{ name: c }] }`,
-    ["create S", "create S.c", "create A"],
+    `{ name: A, ${fromS} }, { name: S, ${queue} }`,
+    ["create S", "create S.c paused for 30s", "create A", "resume S.c if A"],
+  ],
+  [
+    "the workers of a new queue wait longer for an existing copy",
+    `{ name: A, ${fromS} }`,
+    `{ name: A, ${fromS} }, { name: S, ${queue} }`,
+    ["create S", "create S.c paused for 85s", "resume S.c if A"],
+  ],
+  [
+    "a worker is not paused if its queue already has the copy",
+    `{ name: A, ${fromS} }, { name: S, retention: workqueue }`,
+    `{ name: A, ${fromS} }, { name: S, ${queue} }`,
+    ["create S.c"],
+  ],
+  [
+    "an existing worker is not paused for a new copy",
+    `{ name: S, ${queue} }`,
+    `{ name: A, ${fromS} }, { name: S, ${queue} }`,
+    ["create A"],
   ],
   [
     "a stream does not wait for the copy of an external stream with its name",

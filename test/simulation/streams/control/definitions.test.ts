@@ -389,3 +389,55 @@ describe("a declared interest stream", () => {
     expect(world.complaints(0).join()).toContain("retention is limits, not interest");
   });
 });
+
+describe("a declared work queue with an archive", () => {
+  const queue = (settings: object): object => ({
+    account: "A",
+    streams: [
+      { name: "Q", retention: "workqueue", consumers: [{ name: "w" }], ...settings },
+      { name: "ARCHIVE", sources: [{ name: "Q" }] },
+    ],
+  });
+
+  test.each([...seeds(3)])("archives the first jobs that are finished, seed %d", async (seed) => {
+    const world = new World(seed);
+    world.definitions = queue({ num_replicas: seed % 2 === 0 ? 1 : 3 });
+    world.delay(3, 5);
+    world.startAll(three, memberConfig());
+    const client = world.client(0, "a");
+    let finished = 0;
+    client.subscribe("jobs", ({ reply }) => {
+      if (reply) {
+        client.publish(reply, "+ACK");
+        finished++;
+      }
+    });
+    for (let left = 5000; left > 0 && finished < 50; left--) {
+      client.publish("Q", "");
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.Q.w", '{"batch":20,"no_wait":true}', "jobs");
+      await world.run(2);
+    }
+    client.close();
+    await world.run(3000);
+    const stateOf = async (name: string) =>
+      (await world.request(0, `$JS.API.STREAM.INFO.${name}`))["state"] as { last_seq: number };
+    expect(finished).toBeGreaterThanOrEqual(50);
+    expect((await stateOf("ARCHIVE")).last_seq).toBe((await stateOf("Q")).last_seq);
+    const { config } = await world.request(0, "$JS.API.CONSUMER.INFO.Q.w");
+    expect(config).not.toHaveProperty("pause_until");
+  });
+
+  test("is running soon after each restart if the queue is in memory", async () => {
+    const world = new World();
+    world.definitions = queue({ storage: "memory" });
+    world.start(0, standalone);
+    for (let start = 0; start < 3; start++) {
+      // The archive's first request fails, and it repeats it after a second.
+      await world.run(2000);
+      expect(await world.publishTo(0, "Q")).toBe(true);
+      expect(await world.request(0, "$JS.API.CONSUMER.INFO.Q.w")).not.toHaveProperty("paused");
+      await world.stop(0);
+      world.start(0);
+    }
+  });
+});
