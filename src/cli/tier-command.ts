@@ -28,7 +28,7 @@ import { loginFlags } from "./login-settings.ts";
 const copyFlag = {
   names: ["copy"],
   value: "ID",
-  help: "the copy, as shown by list; restore needs it only if there are several",
+  help: "the copy, as shown by list; restore needs it only for a deleted copy, or if there are several",
 };
 
 export const tierCommand: Command = {
@@ -43,8 +43,8 @@ export const tierCommand: Command = {
   ],
   description: `list shows the account's streams in the bucket of the server's tiered_storage block. restore creates a stream and its
 durable consumers from the bucket, up to its last upload, without downloading its messages. release permanently deletes a
-copy whose servers no longer exist, and the objects that no other copy uses. upload brings the bucket up to date with a
-running stream at once.`,
+copy whose servers no longer exist or whose stream was deleted, and the objects that no other copy uses. upload brings the
+bucket up to date with a running stream at once.`,
   flags: loginFlags,
   actions: {
     list: [jsonFlag],
@@ -171,6 +171,7 @@ function askerOf({ client, prefix }: Login, { timers }: Host): Ask {
 interface Listing {
   readonly url: string;
   readonly copies: readonly JsonObject[];
+  /** The copies of the streams that were not deleted. */
   readonly byName: ReadonlyMap<string, readonly Fields[]>;
 }
 
@@ -179,25 +180,31 @@ async function listCopies(ask: Ask): Promise<Listing> {
   let page: Fields | null = null;
   do {
     page = await ask("STREAM.TIER.LIST", { after: page?.string("next", "") });
-    pages.push(page.array("streams").filter(isJsonObject));
+    pages.push([...page.array("streams"), ...page.array("deleted_streams")].filter(isJsonObject));
   } while (page.string("next", "") !== "");
   const copies = pages.flat();
-  const byName = Map.groupBy(
-    copies.map((copy) => new Fields(copy)),
-    (copy) => copy.string("name", ""),
+  const byName = groupedByName(
+    copies.filter((copy) => !new Fields(copy).boolean("deleted", false)),
   );
   return { url: printable(page.string("url", "")), copies, byName };
 }
 
+function groupedByName(copies: readonly JsonObject[]): ReadonlyMap<string, readonly Fields[]> {
+  return Map.groupBy(
+    copies.map((copy) => new Fields(copy)),
+    (copy) => copy.string("name", ""),
+  );
+}
+
 async function list({ flags }: Task, ask: Ask, { print }: CommandOutput): Promise<void> {
-  const { url, copies, byName } = await listCopies(ask);
+  const { url, copies } = await listCopies(ask);
   if (flags.has("json")) {
     print(copies.map((copy) => `${JSON.stringify(copy)}\n`).join(""));
   } else if (copies.length === 0) {
     print(`${url} has no streams of this account\n`);
   } else {
     const head = ["STREAM", "COPY", "UPDATED", "MESSAGES", "SIZE", "LAST SEQUENCE", "LAST MESSAGE"];
-    print(table([head, ...[...byName.values()].flat().map(rowOf)]));
+    print(table([head, ...[...groupedByName(copies).values()].flat().map(rowOf)]));
   }
 }
 
@@ -210,9 +217,10 @@ function rowOf(copy: Fields): readonly string[] {
     String(copy.number("messages", 0)),
     friendlyBytes(copy.number("remote_bytes", 0)),
     String(copy.number("last_seq", 0)),
-    time("last_ts") + (copy.boolean("superseded", false) ? "  (superseded)" : ""),
   ];
-  return [...identity, ...(error === "" ? details : [error])].map(printable);
+  const states = ["superseded", "deleted"].filter((state) => copy.boolean(state, false));
+  const last = [error || time("last_ts"), ...states.map((state) => `(${state})`)].join("  ");
+  return [...identity, ...(error === "" ? details : []), last].map(printable);
 }
 
 /** The last cell of a row is not padded, and does not widen its column. */
@@ -249,9 +257,11 @@ async function restore(command: Task, ask: Ask, { print }: CommandOutput): Promi
  * command can be repeated.
  */
 async function restoreAll({ flags }: Task, ask: Ask, print: Print): Promise<void> {
-  const { byName, url } = await listCopies(ask);
+  const { byName, url, copies: all } = await listCopies(ask);
   if (byName.size === 0) {
-    throw new Error(`${url} has no streams of this account`);
+    throw new Error(
+      `${url} has no streams of this account${all.length > 0 ? ", except deleted ones" : ""}`,
+    );
   }
   const failed: string[] = [];
   for (const [stream, copies] of byName) {
@@ -289,7 +299,9 @@ async function restoreMissing(
     throw failure;
   });
   const candidates = copies.filter((copy) => !copy.boolean("superseded", false));
-  if (running !== null) {
+  if (candidates.length === 0) {
+    print(`${printable(stream)} has only superseded copies\n`);
+  } else if (running !== null) {
     const created = running.string("created", "");
     if (candidates.some((copy) => copy.string("created", "") !== created)) {
       throw new Refusal("a stream of this name was created again; delete it, or restore with --as");

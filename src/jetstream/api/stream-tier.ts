@@ -46,7 +46,8 @@ export function listTieredStreams(call: ApiCall): void {
     const { copies, next } = await archives.list(call.account.name, after);
     call.answer({
       url: archives.tieredStorage.url,
-      streams: copies.map(copyJson),
+      streams: copies.filter(({ isDeleted }) => !isDeleted).map(copyJson),
+      deleted_streams: omitEmpty(copies.filter(({ isDeleted }) => isDeleted).map(copyJson)),
       next: next ?? undefined,
     });
   });
@@ -133,8 +134,9 @@ function timeJson(micros: number): string {
   return goTime(BigInt(micros) * bigNanosPerMicro);
 }
 
-function copyJson({ stream, owner, summary, createdNanos, isSuperseded }: StreamCopy): object {
-  const identity = { name: stream, copy: owner };
+function copyJson(copy: StreamCopy): object {
+  const { stream, owner, summary, createdNanos, isSuperseded, isDeleted } = copy;
+  const identity = { name: stream, copy: owner, deleted: isDeleted || undefined };
   if (typeof summary === "string") {
     return { ...identity, error: summary };
   }
@@ -153,7 +155,7 @@ function copyJson({ stream, owner, summary, createdNanos, isSuperseded }: Stream
 
 /**
  * Replies with an error and returns null unless exactly one copy has this ID. An empty ID matches
- * every copy that is not superseded.
+ * every copy that is neither superseded nor deleted.
  */
 async function chosenCopy(
   call: ApiCall,
@@ -163,12 +165,20 @@ async function chosenCopy(
 ): Promise<StreamCopy | null> {
   const hasId = ({ owner }: StreamCopy): boolean => owner === id;
   const copies = await archives.copiesOf({ account: call.account.name, stream }, hasId);
-  const [copy, ...others] = copies.filter((one) => (id === "" ? !one.isSuperseded : hasId(one)));
-  if (copy === undefined) {
+  const isCurrent = (one: StreamCopy): boolean => !one.isSuperseded && !one.isDeleted;
+  const [copy, ...others] = copies.filter(id === "" ? isCurrent : hasId);
+  const deleted = copies.filter(({ isDeleted }) => isDeleted).map(({ owner }) => owner);
+  if (copy === undefined && id === "" && deleted.length > 0) {
+    const description = `the stream was deleted; to restore it, choose its copy: ${deleted.join(", ")}`;
+    call.refuse({ ...apiErrors.streamNotFound, description });
+  } else if (copy === undefined) {
     const what = copies.length === 0 ? "stream of this name" : "copy of the stream with this ID";
     call.refuse({ ...apiErrors.streamNotFound, description: `the bucket has no ${what}` });
   } else if (others.length > 0) {
-    const ids = copies.map(({ owner }) => owner).join(", ");
+    const ids = copies
+      .filter(isCurrent)
+      .map(({ owner }) => owner)
+      .join(", ");
     call.refuse(
       apiErrors.streamGeneral(`the bucket has several copies of the stream, choose one of ${ids}`),
     );
@@ -193,7 +203,7 @@ function releaseRefusal(
   if (local?.access.store.tier?.archive?.owner === owner) {
     return "this copy belongs to the running stream; delete the stream instead";
   }
-  if (force) {
+  if (force || copy.isDeleted) {
     return null;
   }
   if (typeof summary === "string") {

@@ -15,10 +15,14 @@ interface CopyLocation {
 }
 
 export interface PendingDeletions {
-  has(owner: string): boolean;
   /**
-   * Returns the reason if the entry is not durable; it is then still carried out unless the server
-   * stops.
+   * "unmarked": the stream is deleted, but the bucket does not show that yet. "unusable": the copy
+   * is being restored or removed. Null if the bucket shows the copy's state.
+   */
+  stateOf(owner: string): "unmarked" | "unusable" | null;
+  /**
+   * Prepares the deletion of a restore's copy, in case the restore fails. Returns the reason if the
+   * entry is not durable; it is then still carried out unless the server stops.
    */
   prepare(
     copy: CopyLocation,
@@ -31,8 +35,8 @@ export interface PendingDeletions {
   /** Starts a prepared deletion. Does nothing if it was cancelled. */
   confirm(owner: string): void;
   /**
-   * Starts the deletion of a copy that has no files on this server. Returns the reason if the entry
-   * is not durable.
+   * Starts the deletion of a copy that has no files on this server, without a delay. Returns the
+   * reason if the entry is not durable.
    */
   release(copy: CopyLocation): string | null;
 }

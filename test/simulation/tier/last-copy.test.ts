@@ -381,9 +381,12 @@ describe("a bucket that refuses deletions", () => {
     });
   });
 
-  test("is asked to delete a stream at growing intervals, and keeps it whole until then", () =>
-    play(1, {}, async (world) => {
-      const { cluster, bucket } = world;
+  test("is asked to delete a stream at growing intervals, and keeps it whole until then", async () => {
+    const world = TierWorld.of(1);
+    const { cluster, bucket } = world;
+    await cluster.play(async () => {
+      await world.create();
+      await fill(world, 2);
       const [keys, before] = [bucket.keys(), deletions(world)];
       bucket.onRequest = lock;
       await world.api("STREAM.DELETE.S");
@@ -392,5 +395,6 @@ describe("a bucket that refuses deletions", () => {
       expect(bucket.keys()).toEqual(keys);
       bucket.onRequest = () => null;
       await world.until("the bucket is empty", () => bucket.objects.size === 0, 120_000);
-    }));
+    });
+  });
 });

@@ -2,10 +2,8 @@
 // alone, and a restart is not taken for a copy.
 
 import { describe, expect, test } from "bun:test";
-import { copyDirectory } from "./store-copy.ts";
+import { startCopy, stepMillis } from "./store-copy.ts";
 import { inquiryMillis, numbers, TierWorld } from "./tier-world.ts";
-
-const stepMillis = 20;
 
 async function uploaded(servers: number): Promise<TierWorld> {
   const world = TierWorld.of(servers);
@@ -16,20 +14,6 @@ async function uploaded(servers: number): Promise<TierWorld> {
     await world.cluster.pause(2000);
   });
   return world;
-}
-
-/** The copy has its own network and the same bucket. The original runs whenever the copy does. */
-function startCopy(original: TierWorld, servers = original.cluster.alive): TierWorld {
-  const copy = TierWorld.of(servers.length, 2);
-  Object.assign(copy.bucket, { objects: original.bucket.objects });
-  copy.published = original.published;
-  for (const at of servers) {
-    copyDirectory(original, at, copy)();
-    copy.cluster.start(at);
-  }
-  const { time } = original.cluster.simulation;
-  copy.cluster.simulation.time.every(stepMillis, () => time.advance(stepMillis));
-  return copy;
 }
 
 /** Each request then takes longer than a step, so that those of the two sides interleave. */

@@ -21,6 +21,7 @@ export interface ListedCopy {
   readonly name: string;
   readonly copy: string;
   readonly last_seq: number;
+  readonly deleted?: true;
 }
 
 export async function copies(world: TierWorld, at = 0): Promise<readonly ListedCopy[]> {

@@ -94,13 +94,16 @@ async function lostCopy(
   const first = await archives.copiesOf(location, isOwn);
   // A listing may be incomplete.
   const copies = first.some(isOwn) ? first : await archives.copiesOf(location, isOwn);
-  const own = copies.filter(isOwn);
+  // The stream still exists, so its own copy is marked as deleted only if that happened on a copy
+  // of its server's store directory.
+  const live = copies.filter((copy) => !copy.isDeleted);
+  const own = (live.some(isOwn) ? live : copies).filter(isOwn);
   if (own.length > 1) {
     return `the bucket has several copies: ${own.map(({ owner }) => owner).join(", ")}`;
   }
   // An unreadable copy next to the stream's own may be the one that has continued it.
   const [found = null] = own;
-  const unreadable = copies.find(
+  const unreadable = live.find(
     (one) => one.createdNanos === null && (found === null || isSuccessorOf(one.owner, found.owner)),
   );
   return unreadable === undefined ? found : `copy ${unreadable.owner} cannot be read`;

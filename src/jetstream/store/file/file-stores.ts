@@ -36,12 +36,11 @@ import { RedoLog } from "../../../storage/redo/redo-log.ts";
 import { SmallFiles } from "../../../storage/small-files.ts";
 import type { StoreVolumes } from "../../../storage/space/store-volumes.ts";
 import { ArchiveDeletions } from "../../tier/archive/archive-deletions.ts";
-import { readArchive, tierDirectory } from "../../tier/local/tier-catalog.ts";
+import { type CatalogEntry, readCatalog, tierDirectory } from "../../tier/local/tier-catalog.ts";
 import type { TieredStorage } from "../../tier/tiered-storage.ts";
 import type { MessageStore } from "../message-store.ts";
 import { Scrubber } from "../scrubber.ts";
 import type { StateJournal } from "../state-journal.ts";
-import type { Archive } from "../store-tier.ts";
 import {
   byLocation,
   type FoundConsumer,
@@ -301,10 +300,11 @@ class FileStores implements Stores {
 
   removeStream(location: StreamLocation, onDone: OnDone, isDeleted = false): void {
     const streams = this.#streamsDirectory(location);
-    const archive = isDeleted ? this.#archiveOf(location) : null;
+    const catalog = isDeleted ? this.#catalogOf(location) : null;
+    const archive = catalog?.archive ?? null;
     if (archive !== null) {
       // A failure does not stop the removal, which may be meant to free a full disk.
-      this.archiveDeletions.prepare(archive, location);
+      this.archiveDeletions.prepare(archive, location, catalog);
     }
     this.#redo.expireCopies();
     this.#options.memory.removeStream(location, () => undefined);
@@ -410,13 +410,13 @@ class FileStores implements Stores {
   }
 
   /** Returns null if the closed stream has no objects in the bucket, or if that cannot be read. */
-  #archiveOf(location: StreamLocation): Archive | null {
+  #catalogOf(location: StreamLocation): CatalogEntry | null {
     const { disk, log } = this.#options;
     const stream = this.#streamDirectory(location);
     const messages = `${stream}/${messagesDirectory}`;
     try {
       return disk.exists(tierDirectory(messages))
-        ? readArchive(this.#deps, messages, this.#sealerOf(stream, contextOf(location)))
+        ? readCatalog(this.#deps, messages, this.#sealerOf(stream, contextOf(location)))
         : null;
     } catch (failure) {
       log.warn(

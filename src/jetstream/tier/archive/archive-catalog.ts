@@ -21,6 +21,8 @@ import { markerKey, namedOwners, unlistedRootProblem } from "./archive-owners.ts
 import type { RestoreProgress } from "./archive-restore.ts";
 import { BucketError, BucketRequests, inParallel } from "./bucket-requests.ts";
 import {
+  deletedKey,
+  isMarkedDeleted,
   type ManifestLocation,
   type ManifestRoot,
   type ManifestSummary,
@@ -43,6 +45,8 @@ export interface StreamCopy extends ManifestLocation {
   readonly wrappedKey: Uint8Array;
   /** Whether another copy has continued this one after the loss of its server. */
   readonly isSuperseded: boolean;
+  /** Whether the stream was deleted, and the copy only waits for `deletion_delay`. */
+  readonly isDeleted: boolean;
 }
 
 type Opened = Pick<StreamCopy, "summary" | "wrappedKey">;
@@ -161,13 +165,16 @@ export class ArchiveCatalog implements Disposable {
   }
 
   /**
-   * Returns the forks of a running stream, and the earlier streams of its name that have messages.
+   * Returns the forks of a running stream, and the earlier streams of its name that have messages
+   * and were not deleted. A deleted fork counts, because its server may never remove it.
    * Rejects with BucketError.
    */
   otherHistories(location: StreamLocation, own: Archive): Promise<readonly StreamCopy[]> {
     const { stream } = location;
     const isEarlier = (copy: StreamCopy): boolean =>
-      copy.stream === stream && (typeof copy.summary === "string" || copy.summary.messages > 0);
+      copy.stream === stream &&
+      !copy.isDeleted &&
+      (typeof copy.summary === "string" || copy.summary.messages > 0);
     const search = async (requests: BucketRequests): Promise<readonly StreamCopy[]> => {
       const isFork = (owner: string): boolean => isForkOf(own.owner, owner);
       const found = [await this.#copiesIn(requests, stream, own.directory, isFork)];
@@ -225,13 +232,15 @@ export class ArchiveCatalog implements Disposable {
     isWanted: (owner: string) => boolean = () => true,
   ): Promise<StreamCopy[]> {
     const roots = new Map<string, ManifestRoot | string>();
+    const deleted = new Set<string>();
     for (const owner of await namedOwners(requests, { directory })) {
-      // The manifest of a restore in progress, or of a deletion that has not reached the bucket, is
-      // not a copy to restore.
-      const isCopy = isWanted(owner) && !this.deletions.has(owner);
-      const root = isCopy ? await rootAt(requests, { directory, owner }) : null;
+      const [at, state] = [{ directory, owner }, this.deletions.stateOf(owner)];
+      const root = isWanted(owner) && state !== "unusable" ? await rootAt(requests, at) : null;
       if (root !== null) {
         roots.set(owner, root);
+        if (state === "unmarked" || (await hasDeletedMarker(requests, at, root))) {
+          deleted.add(owner);
+        }
       }
     }
     const keys = [...roots.values()].flatMap((root) =>
@@ -258,6 +267,7 @@ export class ArchiveCatalog implements Disposable {
         stream: config.name || stream,
         createdNanos: created,
         isSuperseded,
+        isDeleted: deleted.has(copy.owner),
       };
     });
   }
@@ -289,6 +299,16 @@ async function archivesUnder(
 ): Promise<readonly string[]> {
   const prefix = streamPrefix(location);
   return (await requests.directories(prefix)).map((id) => `${prefix}${id}/`);
+}
+
+function hasDeletedMarker(
+  requests: BucketRequests,
+  at: ManifestLocation,
+  root: ManifestRoot | string,
+): Promise<boolean> {
+  return typeof root === "string"
+    ? isMarkedDeleted(requests, at)
+    : requests.exists(deletedKey(at, root.epoch));
 }
 
 /**

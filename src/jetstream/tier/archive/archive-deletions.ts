@@ -1,10 +1,12 @@
-// Deletes the manifests and objects of deleted streams in the background. The list of pending
-// deletions is a file in the store directory, so it survives an outage of the bucket and a crash.
+// Deletes the manifests and objects of deleted streams in the background, after `deletion_delay`.
+// The list of pending deletions is a file in the store directory, so it survives an outage of the
+// bucket and a crash.
 //
 // An entry is "prepared" while it depends on a stream's files: before they are removed, or while a
 // restore creates them. After a crash, such an entry is dropped if the stream exists, and carried
 // out otherwise.
 
+import { required } from "../../../base/assert.ts";
 import { backoffMillis } from "../../../base/backoff.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -12,13 +14,21 @@ import { readWhole, replaceFileNow } from "../../../storage/file/atomic-file.ts"
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { configuredName, decode, encode, flag, list, record, text } from "../../codec.ts";
 import type { DeletionStatus, PendingDeletions } from "../../store/pending-deletions.ts";
+import type { CatalogEntry } from "../local/tier-catalog.ts";
 import type { StreamName, TieredStorage } from "../tiered-storage.ts";
-import { ArchiveSweeper, firstSweepMillis, maxSweepMillis } from "./archive-sweeper.ts";
+import {
+  ArchiveSweeper,
+  firstSweepMillis,
+  maxSweepMillis,
+  type Refused,
+} from "./archive-sweeper.ts";
 import { BucketRequests } from "./bucket-requests.ts";
+import { erasuresOf, finishErasures, isContinued, markDeleted } from "./deleted-copy.ts";
+import { type Delay, DeletionDelays } from "./deletion-delays.ts";
 import type { ManifestLocation } from "./manifest.ts";
 import { hasOtherUploader } from "./other-uploader.ts";
 
-/** The account and stream say where its files are stored. */
+/** The account and stream say where its files are stored. They are empty for a released copy. */
 interface Entry extends ManifestLocation, StreamName {
   readonly isConfirmed: boolean;
 }
@@ -46,9 +56,12 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
   readonly #requests: BucketRequests | null;
   /** By owner. */
   readonly #entries: Map<string, Entry> = new Map();
-  /** The timer of each entry's next sweep, by owner. */
+  readonly #delays: DeletionDelays;
+  /** The owners whose entries have nothing to do until their timer fires or their delay ends. */
+  readonly #waiting: Set<string> = new Set();
+  /** The timer of each entry's next attempt or sweep, by owner. */
   readonly #timers: Map<string, Timer> = new Map();
-  /** Each entry has at most one sweep here. */
+  /** Each entry has at most one task here. */
   readonly #due: (() => Promise<void>)[] = [];
   /** Why each entry's latest sweep has failed, by owner. */
   readonly #problems: Map<string, string> = new Map();
@@ -60,6 +73,13 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
     this.#directory = directory;
     this.#storage = storage;
     this.#requests = storage && new BucketRequests(storage.bucket, deps.timers);
+    this.#delays = new DeletionDelays({
+      deps,
+      directory,
+      delayMillis: () => storage?.settings.deletionDelayMillis ?? 0,
+      onOver: (owner) => this.#resume(owner),
+      onUnsaved: () => this.#save(() => this.#delays.write()),
+    });
   }
 
   get status(): DeletionStatus {
@@ -68,8 +88,16 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
     return { streams: this.#entries.size, problem: this.#entries.size === 0 ? null : problem };
   }
 
-  has(owner: string): boolean {
-    return this.#entries.has(owner);
+  stateOf(owner: string): "unmarked" | "unusable" | null {
+    const entry = this.#entries.get(owner);
+    if (entry === undefined) {
+      return null;
+    }
+    const { isOver, isMarked } = this.#delays.of(owner);
+    if (isOver || !entry.isConfirmed) {
+      return "unusable";
+    }
+    return isMarked ? null : "unmarked";
   }
 
   /**
@@ -88,10 +116,10 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
         `JetStream: ${path} is damaged, so deleted streams may remain in the bucket: find them with the tier list command`,
       );
     }
-    for (const entry of entries ?? []) {
-      if (entry.isConfirmed || !keeps(entry)) {
-        this.#begin(entry);
-      }
+    const pending = (entries ?? []).filter((entry) => entry.isConfirmed || !keeps(entry));
+    this.#delays.recover(new Set(pending.map(({ owner }) => owner)));
+    for (const entry of pending) {
+      this.#begin(entry);
     }
     // An entry that was dropped must not come back after the stream has moved to another server.
     if (entries?.some(({ isConfirmed }) => !isConfirmed)) {
@@ -99,9 +127,20 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
     }
   }
 
-  prepare({ directory, owner }: ManifestLocation, { account, stream }: StreamName): string | null {
+  /** `catalog` is that of a deleted stream. Without one, the deletion does not wait. */
+  prepare(
+    { directory, owner }: ManifestLocation,
+    { account, stream }: StreamName,
+    catalog: CatalogEntry | null = null,
+  ): string | null {
     if (!this.#entries.has(owner)) {
       this.#entries.set(owner, { directory, owner, account, stream, isConfirmed: false });
+      const hasUploaded = this.#storage?.inquiries.exclusiveOwners.has(owner) === true;
+      this.#delays.of(owner, {
+        isOver: catalog === null,
+        ownEpoch: hasUploaded ? (catalog?.archive?.epoch ?? 0) : 0,
+        erasures: catalog && erasuresOf(catalog),
+      });
     }
     return this.#save();
   }
@@ -112,6 +151,9 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
     const failure = this.#save();
     if (failure !== null && entry !== undefined) {
       this.#entries.set(owner, entry);
+    } else {
+      this.#delays.remove(owner);
+      this.#save(() => this.#delays.write());
     }
     return failure;
   }
@@ -125,13 +167,23 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
   }
 
   release({ directory, owner }: ManifestLocation): string | null {
+    const released = { directory, owner, account: "", stream: "", isConfirmed: true };
+    const delay = this.#delays.of(owner);
+    this.#delays.skip(delay);
     if (!this.#entries.has(owner)) {
-      this.#begin({ directory, owner, account: "", stream: "", isConfirmed: true });
+      this.#begin(released);
+    } else {
+      // Until the copy is marked, this server has yet to ask whether another one uses it.
+      if (delay.isMarked) {
+        this.#entries.set(owner, released);
+      }
+      this.#resume(owner);
     }
     return this.#save();
   }
 
   [Symbol.dispose](): void {
+    this.#delays[Symbol.dispose]();
     this.#isDisposed = true;
     this.#requests?.[Symbol.dispose]();
     for (const timer of this.#timers.values()) {
@@ -140,45 +192,120 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
   }
 
   #begin(entry: Entry): void {
-    this.#entries.set(entry.owner, { ...entry, isConfirmed: true });
-    void this.#check(entry, new Timer());
+    const { owner } = entry;
+    this.#entries.set(owner, { ...entry, isConfirmed: true });
+    if (this.#storage !== null) {
+      this.#delays.start(this.#delays.of(owner, { isOver: entry.stream === "" }));
+      this.#timers.set(owner, new Timer());
+      void this.#advance(owner, 0);
+    }
+  }
+
+  /** An entry that is busy notices the end of its delay by itself. */
+  #resume(owner: string, refusals = 0): void {
+    if (this.#waiting.delete(owner)) {
+      this.#timers.get(owner)?.stop();
+      void this.#advance(owner, refusals);
+    }
   }
 
   /**
-   * A server that runs on a copy of a store directory must leave the original's objects alone. An
-   * operator who releases a copy has decided that it is unused.
+   * Marks the copy as deleted, waits, or begins the sweeps. A server that runs on a copy of a store
+   * directory must leave the original's objects alone. An operator who releases a copy has decided
+   * that it is unused.
    */
-  async #check(entry: Entry, timer: Timer): Promise<void> {
-    const [storage, requests] = [this.#storage, this.#requests];
-    const { owner, account, stream } = entry;
-    const isInUse =
-      storage !== null &&
-      requests !== null &&
-      stream !== "" &&
-      (await hasOtherUploader(storage, requests, entry).catch(messageOrRethrow));
+  async #advance(owner: string, refusals: number): Promise<void> {
+    const storage = required(this.#storage, "deletions begin only with tiered storage");
+    const requests = required(this.#requests, "tiered storage has a bucket");
+    const entry = required(this.#entries.get(owner), "only its own task ends a deletion");
+    const timer = required(this.#timers.get(owner), "a deletion that has begun has a timer");
+    const delay = this.#delays.of(owner);
+    if (delay.isMarked && delay.erasures === null && !delay.isOver) {
+      this.#waiting.add(owner);
+      return;
+    }
+    const findUser = async (): Promise<boolean> =>
+      (delay.isMarked && (await isContinued(requests, entry))) ||
+      (await hasOtherUploader(storage, requests, entry));
+    const isInUse = entry.stream !== "" && (await findUser().catch(messageOrRethrow));
     if (this.#isDisposed) {
       return;
     }
     if (typeof isInUse === "string") {
       this.#report(entry, isInUse);
-      this.#timers.set(owner, timer);
-      timer.retry(this.#deps.timers, () => void this.#check(entry, timer));
+      this.#waiting.add(owner);
+      timer.retry(this.#deps.timers, () => this.#resume(owner, refusals));
     } else if (isInUse) {
       this.#deps.log.warn(
-        `JetStream stream '${account} > ${stream}' is deleted, but its copy ${owner} stays in the bucket, because another server may be using it`,
+        `JetStream stream '${entry.account} > ${entry.stream}' is deleted, but its copy ${owner} stays in the bucket, because another server may be using it`,
       );
       this.#end(owner);
+    } else if (delay.isOver) {
+      this.#enqueue(() => this.#sweep(requests, entry, timer, 0));
     } else {
-      this.#enqueue(entry, timer, 0);
+      this.#enqueue(async () => {
+        const marking = this.#mark(storage, requests, entry, delay);
+        this.#afterMarking(entry, timer, await marking.catch(messageOrRethrow), refusals);
+      });
     }
   }
 
-  #enqueue(entry: Entry, timer: Timer, sweeps: number): void {
-    const requests = this.#requests;
-    if (requests !== null) {
-      this.#due.push(() => this.#sweep(requests, entry, timer, sweeps));
-      this.#startSweeps();
+  /**
+   * Resolves to the erased objects that the bucket has refused to delete. Rejects with BucketError.
+   */
+  async #mark(
+    storage: TieredStorage,
+    requests: BucketRequests,
+    entry: Entry,
+    delay: Delay,
+  ): Promise<Refused | null> {
+    if (!delay.isMarked) {
+      const rootEpoch = await markDeleted(requests, entry, delay.ownEpoch);
+      if (rootEpoch === null) {
+        // No store relies on objects that no manifest lists.
+        this.#delays.skip(delay);
+        return null;
+      }
+      if (rootEpoch < delay.ownEpoch) {
+        // An original could continue in that epoch without making the marker lapse.
+        storage.inquiries.exclusiveOwners.delete(entry.owner);
+      }
+      delay.isMarked = true;
     }
+    const refused =
+      delay.erasures && (await finishErasures(storage, requests, entry, delay.erasures));
+    delay.erasures = refused === null ? null : delay.erasures;
+    this.#delays.changed();
+    return refused;
+  }
+
+  #afterMarking(
+    entry: Entry,
+    timer: Timer,
+    result: Refused | string | null,
+    refusals: number,
+  ): void {
+    const { timers } = this.#deps;
+    const { owner } = entry;
+    if (this.#isDisposed) {
+      return;
+    }
+    this.#report(entry, typeof result === "string" ? result : (result?.reason ?? null));
+    this.#waiting.add(owner);
+    if (result === null || this.#delays.of(owner).isOver) {
+      timer.succeeded();
+      this.#resume(owner);
+    } else if (typeof result === "string") {
+      timer.retry(timers, () => this.#resume(owner, refusals));
+    } else {
+      const pauseMillis = backoffMillis(firstSweepMillis, maxSweepMillis, refusals);
+      timer.start(timers, pauseMillis, () => this.#resume(owner, refusals + 1));
+    }
+  }
+
+  #enqueue(task: () => Promise<void>): void {
+    this.#due.push(task);
+    this.#startSweeps();
   }
 
   #startSweeps(): void {
@@ -210,10 +337,11 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
     }
     this.#report(entry, problem);
     const pauseMillis = backoffMillis(firstSweepMillis, maxSweepMillis, sweeps);
-    const again = (): void => this.#enqueue(entry, timer, sweeps + 1);
-    this.#timers.set(owner, timer);
+    const sweep = (count: number): void =>
+      this.#enqueue(() => this.#sweep(requests, entry, timer, count));
+    const again = (): void => sweep(sweeps + 1);
     if (typeof result === "string") {
-      timer.retry(timers, () => this.#enqueue(entry, timer, sweeps));
+      timer.retry(timers, () => sweep(sweeps));
     } else if (result !== null) {
       // A retention lock lasts for days, so a refusal is not repeated as quickly as a failure.
       timer.start(timers, pauseMillis, again);
@@ -240,16 +368,15 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
 
   #end(owner: string): void {
     this.#timers.delete(owner);
+    this.#delays.remove(owner);
     this.#problems.delete(owner);
     this.#entries.delete(owner);
     this.#storage?.inquiries.exclusiveOwners.delete(owner);
     this.#save();
   }
 
-  #save(): string | null {
-    const reason = this.#isDisposed
-      ? "JetStream has stopped"
-      : failureOf(() => this.#write())?.message;
+  #save(write: () => void = () => this.#write()): string | null {
+    const reason = this.#isDisposed ? "JetStream has stopped" : failureOf(write)?.message;
     if (reason !== undefined) {
       this.#deps.log.warn(`JetStream cannot record pending deletions from the bucket: ${reason}`);
     }
@@ -258,6 +385,7 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
 
   /** Throws DiskError. */
   #write(): void {
+    this.#delays.write();
     const content = encode(entriesCodec, [...this.#entries.values()]);
     replaceFileNow(this.#deps, this.#directory, fileName, content);
   }

@@ -116,11 +116,6 @@ export class ArchiveKeeper implements Disposable {
   problem: string | null = null;
   /** Why the bucket has refused to delete objects that are due, or null. */
   refusal: string | null = null;
-  /**
-   * False once the stream leaves tiered storage, so that unused objects are deleted without a
-   * delay.
-   */
-  keepsRetired = true;
   /** True while tiered storage is disabled, so that the backlog will never be uploaded. */
   ignoresBacklog = false;
   readonly #deps: ArchiveKeeperDeps;
@@ -353,7 +348,7 @@ export class ArchiveKeeper implements Disposable {
   }
 
   get #delayMillis(): number {
-    return this.keepsRetired ? this.#deps.tieredStorage.settings.deletionDelayMillis : 0;
+    return this.#deps.tieredStorage.settings.deletionDelayMillis;
   }
 
   get #listsInUse(): readonly (readonly RemoteObject[])[] {
@@ -829,12 +824,15 @@ export class ArchiveKeeper implements Disposable {
         !root.pages.some(({ objects }) => objects.some((one) => names.has(one.name))),
       "no object is deleted while the current manifest lists it",
     );
-    const refused = await this.#sweeper.deleteUnshared(due);
-    for (const one of due) {
-      this.#ledger.suspects.delete(one);
-    }
+    const refused = await this.#sweeper.deleteUnshared(due, this.#ledger.urgent);
     for (const key of refused?.keys ?? []) {
       this.#refused.add(key.slice(objectsPrefix(archive).length));
+    }
+    for (const one of due) {
+      this.#ledger.suspects.delete(one);
+      if (!this.#refused.has(one)) {
+        this.#ledger.urgent.delete(one);
+      }
     }
     if (refused !== null && this.refusal === null) {
       log.warn(

@@ -6,7 +6,13 @@
 import { objectKey, objectsPrefix } from "../tiered-storage.ts";
 import { markerKey, otherOwners, ownersKey, unlistedRootProblem } from "./archive-owners.ts";
 import { BucketError, type BucketRequests, inParallel } from "./bucket-requests.ts";
-import { type ManifestLocation, ownerPrefix, readObjectNames, withRoot } from "./manifest.ts";
+import {
+  isMarkedDeleted,
+  type ManifestLocation,
+  ownerPrefix,
+  readObjectNames,
+  withRoot,
+} from "./manifest.ts";
 
 /**
  * After an event that may leave an object behind, sweeps repeat at doubling intervals, because a
@@ -43,6 +49,11 @@ export function uploaderOf(
   return owner === undefined ? null : { owner, epoch: Number(epoch) };
 }
 
+/** Returns NaN for a key that no uploader has written. */
+export function firstSequenceOf(name: string): number {
+  return uploaderOf(name) === null ? Number.NaN : Number(name.split("-")[2]);
+}
+
 /**
  * Whether the owner uploaded the first object after the second one. The objects that it has
  * inherited are older than all of its own.
@@ -70,19 +81,23 @@ export class ArchiveSweeper {
 
   /**
    * Deletes those of the objects that no other owner lists, or has uploaded and may be about to
-   * list.
+   * list. For the `urgent` ones, which may contain erased messages, deleted streams do not count.
    */
-  async deleteUnshared(names: readonly string[]): Promise<Refused | null> {
+  async deleteUnshared(
+    names: readonly string[],
+    urgent: ReadonlySet<string> = new Set(),
+  ): Promise<Refused | null> {
     if (names.length === 0) {
       return null;
     }
     const { owner: own, directory } = this.#at;
     const others = await this.#otherOwners(names);
-    const unshared = new Set(
-      names.filter((name) => !others.includes(uploaderOf(name)?.owner ?? "")),
-    );
+    const deleted = urgent.size === 0 ? [] : await this.#deletedAmong(others);
+    const mayKeep = (owner: string, name: string): boolean =>
+      others.includes(owner) && !(urgent.has(name) && deleted.includes(owner));
+    const unshared = new Set(names.filter((name) => !mayKeep(uploaderOf(name)?.owner ?? "", name)));
     if (others.length > 0 && unshared.size > 0) {
-      await this.#dropListed(others, unshared);
+      await this.#dropListed(others, unshared, mayKeep);
       // A restore that began meanwhile may share an object that its source dropped before its
       // manifest was read here.
       if ((await this.#otherOwners([])).some((owner) => !others.includes(owner))) {
@@ -153,7 +168,19 @@ export class ArchiveSweeper {
     return (await otherOwners(this.#requests, this.#at, uploaders)).map(({ owner }) => owner);
   }
 
-  async #dropListed(owners: readonly string[], names: Set<string>): Promise<void> {
+  async #deletedAmong(owners: readonly string[]): Promise<readonly string[]> {
+    const { directory } = this.#at;
+    const marks = await Array.fromAsync(
+      inParallel(owners, (owner) => isMarkedDeleted(this.#requests, { directory, owner })),
+    );
+    return owners.filter((_, at) => marks[at]);
+  }
+
+  async #dropListed(
+    owners: readonly string[],
+    names: Set<string>,
+    mayKeep: (owner: string, name: string) => boolean,
+  ): Promise<void> {
     const pages = new Map<string, readonly string[]>();
     for (const owner of owners) {
       const at = { directory: this.#at.directory, owner };
@@ -165,7 +192,7 @@ export class ArchiveSweeper {
           const known = pages.get(key) ?? this.#pages.get(key);
           const listed = known ?? (await readObjectNames(this.#requests, key));
           pages.set(key, listed);
-          for (const name of listed) {
+          for (const name of listed.filter((one) => mayKeep(owner, one))) {
             names.delete(name);
           }
         }

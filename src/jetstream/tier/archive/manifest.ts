@@ -179,6 +179,24 @@ export function epochOfFile(name: string): number | null {
   return digits === undefined ? null : Number(digits);
 }
 
+export function epochOfRoot(at: ManifestLocation, key: string): number {
+  return epochOfFile(key.slice(ownerPrefix(at).length)) ?? 0;
+}
+
+/** If this key exists for the epoch of the current root, the owner's stream is deleted. */
+export function deletedKey(at: ManifestLocation, epoch: number): string {
+  return `${ownerPrefix(at)}deleted-${epoch}`;
+}
+
+/** Whether the owner's copy only waits for `deletion_delay`. Rejects with BucketError. */
+export async function isMarkedDeleted(
+  requests: BucketRequests,
+  at: ManifestLocation,
+): Promise<boolean> {
+  const key = await currentRootKey(requests, at);
+  return key !== null && (await requests.exists(deletedKey(at, epochOfRoot(at, key))));
+}
+
 function fileKey(
   at: ManifestLocation,
   kind: "root" | "page",
@@ -306,7 +324,7 @@ export async function readRootAt(
   at: ManifestLocation,
   key: string,
 ): Promise<ManifestRoot> {
-  const epoch = epochOfFile(key.slice(ownerPrefix(at).length)) ?? 0;
+  const epoch = epochOfRoot(at, key);
   const { wrappedKey, pages, sealed, retirement } = await readFile(requests, key, rootFile);
   const keyOf = (serial: number): string => fileKey(at, "page", epoch, serial);
   const [pageKeys, retiredKeys] = [pages.map(keyOf), retirement.slice(1).map(keyOf)];

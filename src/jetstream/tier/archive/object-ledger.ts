@@ -9,13 +9,15 @@ import { positionOf } from "../local/remote-messages.ts";
 import type { RetiredObject } from "./manifest.ts";
 import { RetiredObjects } from "./retired-objects.ts";
 
-type Span = Pick<RemoteObject, "name" | "firstSequence" | "lastSequence">;
+export type Span = Pick<RemoteObject, "name" | "firstSequence" | "lastSequence">;
 type TierView = Pick<StoreTier, "objects" | "pendingErasures" | "lastErasedSequence">;
 
 export class ObjectLedger {
   readonly retired: RetiredObjects = new RetiredObjects();
   /** Objects to delete unless they are in use or retired. */
   readonly suspects: Set<string> = new Set();
+  /** The condemned objects that wait for their deletion. No deleted copy may keep them. */
+  readonly urgent: Set<string> = new Set();
   /** The object that is being written. */
   uploading: string | null = null;
   readonly #tier: TierView;
@@ -100,7 +102,7 @@ export class ObjectLedger {
       if (next === undefined || next.firstSequence > object.lastSequence) {
         this.retired.add(object);
       } else {
-        this.suspects.add(object.name);
+        this.#discard([object.name]);
       }
     }
   }
@@ -134,7 +136,7 @@ export class ObjectLedger {
       }
       this.#used.delete(name);
       if (this.#condemned.delete(name)) {
-        this.suspects.add(name);
+        this.#discard([name]);
       } else {
         this.retired.add({ name, firstSequence, lastSequence, retiredMillis: nowMillis });
       }
@@ -143,6 +145,7 @@ export class ObjectLedger {
     for (const name of this.suspects) {
       if (this.isKept(name) && name !== this.uploading) {
         this.suspects.delete(name);
+        this.urgent.delete(name);
       }
     }
     return [...this.suspects].filter((name) => name !== this.uploading && !inUse.has(name));
@@ -157,6 +160,13 @@ export class ObjectLedger {
   #suspect(names: readonly string[]): void {
     for (const name of names) {
       this.suspects.add(name);
+    }
+  }
+
+  #discard(names: readonly string[]): void {
+    this.#suspect(names);
+    for (const name of names) {
+      this.urgent.add(name);
     }
   }
 
@@ -179,7 +189,7 @@ export class ObjectLedger {
         this.condemn(object);
       }
     }
-    this.#suspect(this.retired.take((object) => overlaps(erased, object)));
+    this.#discard(this.retired.take((object) => overlaps(erased, object)));
     // The object that is being written may contain one of the messages.
     if (this.uploading === null) {
       erased.clear();
@@ -187,7 +197,7 @@ export class ObjectLedger {
   }
 }
 
-function overlaps(sequences: SequenceView, { firstSequence, lastSequence }: Span): boolean {
+export function overlaps(sequences: SequenceView, { firstSequence, lastSequence }: Span): boolean {
   const next = sequences.nextPresent(firstSequence);
   return next >= 0 && next <= lastSequence;
 }

@@ -303,6 +303,9 @@ export class FileTier {
     if (this.#mayBeInObject(sequence) && this.#pendingErasures.add(sequence)) {
       this.saving.changed();
       this.#notify();
+    } else if (sequence <= this.remote.uploadedSequence) {
+      // A deletion of the stream learns from the catalog that the message's object is now empty.
+      this.saving.changed();
     }
   }
 

@@ -36,7 +36,10 @@ interface Matches {
 }
 
 /** Returns the position of the first object whose last sequence is at least `sequence`. */
-export function positionOf(objects: readonly RemoteObject[], sequence: number): number {
+export function positionOf(
+  objects: readonly Pick<RemoteObject, "lastSequence">[],
+  sequence: number,
+): number {
   return firstWhere(0, objects.length, (at) => (objects[at]?.lastSequence ?? 0) >= sequence);
 }
 

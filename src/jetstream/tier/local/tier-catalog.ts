@@ -48,7 +48,7 @@ type EntryFields = Omit<CatalogEntry, "lastErasedSequence">;
  */
 const lastErasedPrefix = "erased:";
 
-const sequences: Codec<SequenceSet> = {
+export const sequences: Codec<SequenceSet> = {
   write: (writer, set) => bytes.write(writer, set.dump()),
   read: (reader) => {
     const set = SequenceSet.load(reader.copy());
@@ -116,15 +116,15 @@ export function hasTier({ disk }: Pick<LogDeps, "disk">, messagesDirectory: stri
 }
 
 /**
- * Reads the archive of a closed store. `sealer` is that of the stream's small files. Throws
+ * Reads the catalog of a closed store. `sealer` is that of the stream's small files. Throws
  * DiskError.
  */
-export function readArchive(
+export function readCatalog(
   deps: LogDeps,
   messagesDirectory: string,
   sealer: Sealer | null,
-): Archive | null {
-  return new TierCatalog(deps, messagesDirectory, sealer).read()?.archive ?? null;
+): CatalogEntry | null {
+  return new TierCatalog(deps, messagesDirectory, sealer).read();
 }
 
 /**

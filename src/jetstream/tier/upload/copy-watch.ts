@@ -11,9 +11,7 @@ import type { ArchiveCatalog, StreamCopy } from "../archive/archive-catalog.ts";
 import { maxSweepMillis } from "../archive/archive-sweeper.ts";
 import type { OtherCopy } from "./tier-status.ts";
 
-/**
- * The pause before the first look, in which a deleted stream of the same name leaves the bucket.
- */
+/** The pause before the first look, in which a deleted stream of the same name is marked. */
 const firstCheckMillis = 1000;
 const repeatCheckMillis = 30_000;
 

@@ -109,11 +109,12 @@ export class StreamTiering implements Disposable {
 
   /**
    * False if tiered storage is disabled and the bucket has no message. An upload may overtake the
-   * update that disables it.
+   * update that disables it, and the leader keeps unused objects for `deletion_delay`.
    */
   get isInUse(): boolean {
     const isUploading = (this.#uploader?.attempt ?? null) !== null;
-    return this.#config !== null || this.#deps.tier.objects.length > 0 || isUploading;
+    const objects = this.#deps.tier.objects.length + (this.#uploader?.keeper?.retiredObjects ?? 0);
+    return this.#config !== null || objects > 0 || isUploading;
   }
 
   /** Whether this server uploads for the stream, and the bucket may be why its attempts fail. */

@@ -439,9 +439,8 @@ export class Uploader implements Disposable {
     const backlog = backlogOf(stream.store, tier);
     this.isAtLimit = false;
     keeper.ignoresBacklog = config === null;
-    keeper.keepsRetired = config !== null || tier.objects.length > 0;
     if (config === null) {
-      return tier.objects.length > 0 ? never : this.#leaveBucket(upload);
+      return tier.objects.length + keeper.retiredObjects > 0 ? never : this.#leaveBucket(upload);
     }
     if (backlog.messages === 0) {
       this.#backlogSinceMillis = null;
@@ -462,7 +461,7 @@ export class Uploader implements Disposable {
   async #leaveBucket({ keeper }: UploadDeps): Promise<0 | string> {
     const isDone = await keeper.flush();
     this.#term.check();
-    if (isDone && this.#deps.config() === null) {
+    if (isDone && this.#deps.config() === null && keeper.retiredObjects === 0) {
       this.#deps.onUnused();
     }
     return isDone ? 0 : (keeper.problem ?? keeper.refusal ?? "the manifest was not updated");
