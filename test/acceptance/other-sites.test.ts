@@ -5,6 +5,8 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { createServer, type EmbeddedServer } from "../../src/index.ts";
 import { handshake, RawWebsocket } from "../support/raw-websocket.ts";
+import { ServerProcess } from "../support/server-process.ts";
+import { waitUntil } from "../support/wait-until.ts";
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -103,13 +105,20 @@ describe("a WebSocket listener", () => {
     const refused: readonly Headers[] = [
       ...publicOrigins.map((origin) => ({ origin })),
       { origin: site, host: "localhost:1", connection: "keep-alive, Upgrade" },
-      { origin: site, host: `site.example:${portOf(server)}` },
+      { origin: site, host: `site.example:${portOf(server)}`, "user-agent": "Mozilla/5.0" },
+      { origin: site, host: `site.example:${portOf(server)}`, "user-agent": " " },
+      { origin: site, host: `other.example:${portOf(server)}` },
     ];
     const allowed: readonly Headers[] = [
       ...[...privateOrigins, "", "tauri://localhost", "file://"].map((origin) => ({ origin })),
       { origin: site, host: "nats.example" },
       { origin: site, "x-forwarded-for": "192.0.2.1" },
       { origin: site, connection: "upgrade" },
+      // Paho and websocket-client for Python send these, and no User-Agent.
+      ...["http", "https"].map((scheme) => ({
+        origin: `${scheme}://nats.default.svc:${portOf(server)}`,
+        host: `nats.default.svc:${portOf(server)}`,
+      })),
     ];
     for (const headers of [...refused, ...allowed]) {
       expect([headers, await upgrades(server, headers)]).toEqual([
@@ -128,6 +137,17 @@ describe("a WebSocket listener", () => {
   ])("with %j accepts a public page: %p", async (config, isAccepted) => {
     await using server = await createServer({ config });
     expect(await upgrades(server, { origin: site })).toBe(isAccepted);
+  });
+
+  test.each([
+    [site, `add ${site} to allowed_origins, or require a login`],
+    ["null", "serve the page from localhost (its origin is null), or require a login"],
+  ])("logs a cure that works for the origin %s", async (origin, cure) => {
+    await using server = await ServerProcess.start({ config: websocket() });
+    using _refused = await RawWebsocket.request(server.websocketPort, handshake({ origin }));
+    await waitUntil("the refusal is logged", () => server.log().includes("origin not allowed"));
+    expect(server.log()).toContain(`origin not allowed: ${cure}; if a proxy`);
+    expect(server.log()).toContain("X-Forwarded-For");
   });
 
   test("applies the login of the protocol that the page asks for", async () => {
