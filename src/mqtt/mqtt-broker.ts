@@ -117,6 +117,10 @@ export class MqttBroker implements AccountListener {
     return this.#mqttAccounts.values();
   }
 
+  get isPublishingWills(): boolean {
+    return this.mqttAccounts.some(({ store }) => store?.isPublishingWills);
+  }
+
   *status(): Generator<MqttAccountStatus> {
     for (const [{ name }, { clients, store, dropped }] of this.#mqttAccounts) {
       yield {

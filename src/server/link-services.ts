@@ -20,7 +20,7 @@ import { HoldingService } from "./holding-service.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 import type { ServerParts, Service } from "./service.ts";
-import { ShutdownDrain } from "./shutdown-drain.ts";
+import { ShutdownDrain, type ShutdownDrainDeps } from "./shutdown-drain.ts";
 import type { SystemService } from "./system-service.ts";
 
 /**
@@ -40,6 +40,7 @@ export interface LinkDeps extends ServerParts {
   readonly identities: PeerIdentities;
   readonly cluster: Cluster;
   readonly holding: HoldingService;
+  readonly mqtt: ShutdownDrainDeps["mqtt"];
   readonly gateways: Gateways;
   readonly leafnodes: LeafnodeService;
   readonly system: SystemService | null;

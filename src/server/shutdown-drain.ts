@@ -1,6 +1,6 @@
-// Empties a server that is linked to others before it stops: first its clients, then the replies
-// that pass through it, then the links that it has accepted, and last the other links. Every step
-// ends as soon as nothing is in flight, and has a time limit.
+// Empties a server that is linked to others before it stops: first its clients and their wills,
+// then the replies that pass through it, then the links that it has accepted, and last the other
+// links. Every step ends as soon as nothing is in flight, and has a time limit.
 
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { Departures } from "../broker/leaving/departures.ts";
@@ -19,6 +19,11 @@ import { until } from "./shutdown-waits.ts";
  * and inbound gateways.
  */
 const maxDepartureMillis = 3500;
+/**
+ * A stopping server waits this long for the wills of its MQTT clients. A will takes up to about
+ * eight round trips to the leaders of the MQTT streams.
+ */
+const maxWillDrainMillis = 3500;
 /**
  * A stopping server waits this long for the responses to requests that it has passed through a
  * service import.
@@ -54,6 +59,7 @@ const relinkRoundTrips = 7;
 export interface ShutdownDrainDeps extends ServerParts {
   readonly cluster: Cluster;
   readonly holding: HoldingService;
+  readonly mqtt: { readonly broker: { readonly isPublishingWills: boolean } | null };
 }
 
 export class ShutdownDrain implements Disposable {
@@ -128,7 +134,7 @@ export class ShutdownDrain implements Disposable {
    * new ones.
    */
   async disconnectAll(): Promise<void> {
-    const { broker } = this.#deps;
+    const { broker, mqtt } = this.#deps;
     // A hub sends each API request to one server of a leaf cluster, and must now choose another.
     const toHubs = this.#links.filter(
       (link) =>
@@ -140,6 +146,7 @@ export class ShutdownDrain implements Disposable {
     await this.#disconnect([...broker.connections.clients]);
     await this.#flush(toHubs);
     await this.#awaitResponses();
+    await this.#until(() => !mqtt.broker?.isPublishingWills, maxWillDrainMillis);
     const accepted = this.#links.filter(
       ({ kind, isDialled, followsPartner }) => kind !== "route" && !isDialled && !followsPartner,
     );

@@ -447,7 +447,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     const will = this.isAcknowledged ? this.#permittedWill() : null;
     // A server that is stopping does not see the outcome of its last entry.
     const isDirect =
-      !this.#isLogged || (mqttAccount.isClosing && !this.#isDelayed(will) && this.#ownsSession);
+      !this.#isLogged || (mqttAccount.flushesWills && !this.#isDelayed(will) && this.#ownsSession);
     this.#detach(unsent, isDirect ? null : will);
     if (will !== null && isDirect) {
       mqttAccount.publishWill(will);

@@ -99,6 +99,11 @@ export class MqttAccount implements Disposable {
   /** The session log has been read, or has turned out to be unavailable for a lasting reason. */
   isSettled = false;
   isClosing = false;
+  /**
+   * The server is closing, and no other server will take over the wills that remain in the session
+   * log.
+   */
+  flushesWills = false;
   /** Null on a server without links. */
   readonly natsServers: NatsServerPeers | null;
   readonly streamAcks: StreamAcks;
@@ -174,13 +179,20 @@ export class MqttAccount implements Disposable {
     );
   }
 
-  /** Disconnects the clients, and sends what remains to be stored if `isStoring`. */
+  /**
+   * Disconnects the clients, and sends what remains to be stored if `isStoring`. This server can no
+   * longer find out whether a client has reconnected elsewhere, so it leaves unfinished wills to
+   * the other servers that follow the log, as a failed server does.
+   */
   close(code: ReasonCode, isStoring: boolean): void {
     this.isClosing = true;
+    this.flushesWills = !(isStoring && this.#notices?.leave());
     for (const client of [...this.#takeovers.clients, ...this.clients.values()]) {
       client.end(code);
     }
-    this.store?.flushWills();
+    if (this.flushesWills) {
+      this.store?.flushWills();
+    }
     this.groups.flush();
     if (isStoring) {
       this.#deps.broker.router.route();

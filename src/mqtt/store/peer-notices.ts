@@ -77,6 +77,12 @@ export class PeerNotices implements Disposable {
     this.#subscription[Symbol.dispose]();
   }
 
+  /** Stops receiving notices, and returns whether another server still receives them. */
+  leave(): boolean {
+    this[Symbol.dispose]();
+    return this.#deps.client.hasListener(this.#subject);
+  }
+
   /** Sends a notice at the end of the turn. */
   announce(arrival?: Arrival): void {
     if (arrival !== undefined) {

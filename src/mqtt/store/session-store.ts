@@ -398,7 +398,7 @@ export class SessionStore implements StateListener, Disposable {
 
   /**
    * Submits a step towards publishing a will. If the server stops before the step completes,
-   * `flushWills` publishes it.
+   * another server or `flushWills` publishes it.
    */
   submitForWill(will: Will, client: string, { operation, onDone }: Submission): void {
     const awaited = { will, client };
@@ -409,6 +409,15 @@ export class SessionStore implements StateListener, Disposable {
     });
   }
 
+  /** Whether a will waits for the log, or for its retained copy to be stored. */
+  get isPublishingWills(): boolean {
+    return this.#awaitedWills.size > 0 || this.#unconfirmed.size > 0;
+  }
+
+  /**
+   * Publishes the unfinished wills without checking whether their clients have connected to another
+   * server.
+   */
   flushWills(): void {
     const { server, onWill } = this.#deps;
     this.retained.flushWills();
