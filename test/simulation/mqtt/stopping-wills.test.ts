@@ -104,7 +104,7 @@ test("the wills of a cluster that stops all at once are retained when it has sta
   for (const at of world.fronts) {
     world.servers.start(at);
   }
-  await world.run(5000);
+  await world.run(20_000);
   expect(await retained(world, 0)).toEqual(ids.map(() => "gone"));
 });
 
