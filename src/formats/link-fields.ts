@@ -8,6 +8,7 @@ export const linkFields = {
   group: ["midge_group", ""],
   emptyGroup: ["midge_group_empty", false],
   dissolved: ["midge_dissolved", []],
+  peerDomains: ["midge_peer_domains", []],
   refused: ["midge_refused", false],
   holds: ["midge_holds", false],
   responses: ["midge_responses", null],

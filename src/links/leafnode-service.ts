@@ -152,6 +152,15 @@ export class LeafnodeService {
     return [...this.#hubs.values()].filter((hub) => !hub.isJoined).map(({ remote }) => remote);
   }
 
+  /**
+   * The connected hub servers that have no JetStream, although this server should extend theirs.
+   */
+  get hubsWithoutJetStream(): readonly string[] {
+    return [
+      ...new Set([...this.#hubs.values()].flatMap((hub) => hub.serverWithoutJetStream ?? [])),
+    ];
+  }
+
   /** One address for each hub whose meta group this server extends, or may turn out to extend. */
   get awaitedHubs(): readonly string[] {
     const { options, accounts, host } = this.#server;
@@ -258,12 +267,21 @@ export class LeafnodeService {
       : [...new Set([...this.#server.websocketUrls(), ...websockets])];
   }
 
+  /** Lets a leaf node that has reached a server without JetStream look for one that has it. */
+  get #peerDomains(): readonly string[] {
+    const { jetStream, cluster, options } = this.#server;
+    const isWanted = !jetStream.isClustered() && allowsExtension(options());
+    return [...(isWanted ? cluster.mesh.servers : [])].flatMap(({ info }) =>
+      info.hasReplicas ? info.domain : [],
+    );
+  }
+
   /**
-   * Called when servers join or leave the cluster. Resends INFO to leaf nodes if the addresses
-   * changed.
+   * Called when servers join or leave the cluster. Resends INFO to leaf nodes if the addresses or
+   * the JetStream servers changed.
    */
   advertiseUrls(): void {
-    const urls = [...this.#allUrls, ...this.#allWebsocketUrls].join();
+    const urls = [...this.#allUrls, ...this.#allWebsocketUrls, ...this.#peerDomains.keys()].join();
     if (urls === this.#lastUrls) {
       return;
     }
@@ -438,6 +456,7 @@ export class LeafnodeService {
       compressionOf: (connection, of) => this.#compressionOf(connection, of),
       extensionOf: (...link) => this.#extensionOf(...link),
       metaGroup: () => this.#group,
+      willExtend: () => this.#server.options().jetStream.extensionHint === "will_extend",
       onRivalHub: (info) => this.#server.jetStream.onRivalHub(info),
       accountNamed: (name) => this.#accountNamed(name),
       hasJetStream: (account) =>
@@ -507,6 +526,7 @@ export class LeafnodeService {
             dissolvedGroups: jetStream.dissolvedGroups(),
           }
         : {}),
+      peerDomains: this.#peerDomains,
       domain: options().jetStream.domain ?? "",
       cluster: clusterName.text,
       compression: "off",

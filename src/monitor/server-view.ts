@@ -231,6 +231,10 @@ export interface ServerView extends SystemView {
   spaceOutage(): "full" | "resuming" | null;
   /** Configured leaf node remotes that are not connected. */
   missedHubs(): readonly LeafnodeRemote[];
+  /**
+   * The connected hub servers that have no JetStream, although this server should extend theirs.
+   */
+  hubsWithoutJetStream(): readonly string[];
   /** Null unless the creation of this server's definitions is delayed. */
   definitionsDelay(): DefinitionsDelay | null;
   /** An error message if all operator JWTs have expired; otherwise null. */

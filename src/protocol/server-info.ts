@@ -62,6 +62,11 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   /** Midge only: the meta groups that this server knows to be dissolved. */
   readonly dissolvedGroups: readonly string[];
   /**
+   * Midge only, from a hub server without JetStream: the domain of each server in its cluster that
+   * has JetStream.
+   */
+  readonly peerDomains: readonly string[];
+  /**
    * Midge only: the server has stopped its JetStream, because another server runs with the same
    * peer ID.
    */
@@ -157,6 +162,7 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   streamGroup: linkFields.group,
   isGroupEmpty: linkFields.emptyGroup,
   dissolvedGroups: linkFields.dissolved,
+  peerDomains: linkFields.peerDomains,
   isRefusedCopy: linkFields.refused,
   holdsMessages: linkFields.holds,
   ip: ["ip", ""],

@@ -528,6 +528,10 @@ export class ServerStatus implements ServerView {
     return this.#from.links?.leafnodes.missedHubs ?? [];
   }
 
+  hubsWithoutJetStream(): readonly string[] {
+    return this.#from.links?.leafnodes.hubsWithoutJetStream ?? [];
+  }
+
   oidcIssuers(): readonly IssuerStatus[] {
     return this.#from.accountSource.oidcIssuers;
   }

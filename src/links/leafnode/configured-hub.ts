@@ -34,6 +34,7 @@ import { NameDialler, type NameDiallerDeps } from "../name-dialler.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
 import { SilentFailover } from "../silent-failover.ts";
 import { type DialledContext, DialledLeafnode, gateFirstInfo } from "./dialled-leafnode.ts";
+import { JetStreamSearch } from "./jetstream-search.ts";
 import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
@@ -70,6 +71,8 @@ export interface HubDeps extends DiallerDeps, NameDiallerDeps, CredentialDeps {
   ): Extension;
   /** This server's meta group, or "" if it has none. */
   metaGroup(): string;
+  /** Whether this server is configured with `will_extend`. */
+  willExtend(): boolean;
   onRivalHub(hub: LinkInfo): void;
 }
 
@@ -96,6 +99,7 @@ export class ConfiguredHub implements Disposable {
   readonly #move: LinkMove;
   readonly #order: DialOrder;
   readonly #names: NameDialler;
+  readonly #search = new JetStreamSearch();
   #session: DialledLeafnode | null = null;
   /** The hub's latest INFO. */
   #lastInfo: LinkInfo | null = null;
@@ -202,7 +206,50 @@ export class ConfiguredHub implements Disposable {
 
   /** What `extension` would be if this server had that meta group. */
   extensionWith(group: string): Extension {
-    return this.#deps.extensionOf(this.#remote, this.#lastInfo, this.#isBarred, group);
+    return this.#extensionBy(this.#search.isActive ? null : this.#lastInfo, group);
+  }
+
+  #extensionBy(hub: LinkInfo | null, group: string): Extension {
+    return this.#deps.extensionOf(this.#remote, hub, this.#isBarred, group);
+  }
+
+  /**
+   * The name of the hub server if it has no JetStream, although this server would extend that of
+   * its cluster. Otherwise null.
+   */
+  get serverWithoutJetStream(): string | null {
+    const isMissed = this.isJoined && this.#search.missesJetStream;
+    return isMissed ? (this.#session?.remoteName ?? null) : null;
+  }
+
+  #onHubInfo(hub: LinkInfo, to: LinkUrl): void {
+    const { sessions, metaGroup, willExtend } = this.#deps;
+    const isReported = this.serverWithoutJetStream !== null;
+    this.#lastInfo = hub;
+    this.#learn(hub);
+    const isLeft = this.#search.onInfo(hub, {
+      domain: this.#extensionBy(null, "") === "apart" ? null : sessions.info().domain,
+      awaitsHub: willExtend() && metaGroup() === "",
+      isJoined: this.isJoined,
+      address: hostAndPort(to),
+      serverCount: this.#serverCount,
+    });
+    if (isLeft) {
+      this.#session?.reconnectBecause(`Hub server ${goQuote(hub.serverName)} has no JetStream`);
+    } else if (!isReported) {
+      this.#reportMissedJetStream();
+    }
+    this.reportRival();
+  }
+
+  #reportMissedJetStream(): void {
+    const server = this.serverWithoutJetStream;
+    if (server !== null) {
+      this.#session?.log(
+        "warn",
+        `The hub's JetStream cannot be extended through server ${goQuote(server)}, which has no JetStream, and no other server of the hub was reached. Add the URLs of the hub's JetStream servers to the remote`,
+      );
+    }
   }
 
   /**
@@ -312,14 +359,13 @@ export class ConfiguredHub implements Disposable {
       encryption: encryptionOf(this.#remote, socket),
       host: to.host,
       introduce: (hub) => this.#introduce(hub, account, to),
-      onHubInfo: (hub) => {
-        this.#lastInfo = hub;
-        this.#learn(hub);
-        this.reportRival();
-      },
-      extension: () => this.extension,
-      ownGroup: () => (this.extensionWith("") === "apart" ? "" : this.#deps.metaGroup()),
+      onHubInfo: (hub) => this.#onHubInfo(hub, to),
+      extension: () => this.#extensionBy(this.#lastInfo, this.#deps.metaGroup()),
+      ownGroup: () =>
+        this.#extensionBy(this.#lastInfo, "") === "apart" ? "" : this.#deps.metaGroup(),
       joined: (link) => {
+        this.#search.end();
+        this.#reportMissedJetStream();
         this.#move.onJoined(link);
         this.reportRival();
       },

@@ -147,10 +147,13 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       return;
     }
     this.#onInfo(info);
+    if (this.connection.isClosed) {
+      return;
+    }
     this.remoteAccount = info.remoteAccount === "" ? this.remoteAccount : info.remoteAccount;
     if (!this.isRegistered && !this.#isSigning && info.connectInfo) {
       this.#join(info);
-    } else if (this.isRegistered && !this.connection.isClosed) {
+    } else if (this.isRegistered) {
       this.endIfOutdated();
     }
   }
@@ -381,8 +384,13 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   }
 
   #reconnect(change: "extends" | "does not extend"): void {
+    this.reconnectBecause(`JetStream ${change} the hub's JetStream`);
+  }
+
+  /** Closes the link, which is dialled again without the delay that follows a rejection. */
+  reconnectBecause(reason: string): void {
     this.#isOutdated = true;
-    this.log("notice", `JetStream ${change} the hub's JetStream: reconnecting the leaf node`);
+    this.log("notice", `${reason}: reconnecting the leaf node`);
     this.connection.closeFor(closedReason.clientClosed);
   }
 

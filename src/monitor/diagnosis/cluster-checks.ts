@@ -119,6 +119,18 @@ export function separateMetaGroup(cluster: string): Finding {
   };
 }
 
+export function hubWithoutJetStream(hub: string): Finding {
+  return {
+    check: "wrong_store",
+    severity: "warning",
+    subject: `hub server '${hub}'`,
+    problem:
+      "it has no JetStream, so a leaf node that is connected to it cannot extend the JetStream of its cluster, and both sides may store the same messages",
+    advice:
+      "add the URLs of the hub's JetStream servers to the leaf node's remotes, and check that it can reach them; to keep JetStream separate, give the leaf node a JetStream domain or `extension_hint: no_extend`",
+  };
+}
+
 export function strandedServer(name: string): Finding {
   return {
     check: "wrong_store",

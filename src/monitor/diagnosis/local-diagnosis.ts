@@ -26,6 +26,7 @@ import {
   displacedStore,
   duplicatePeer,
   foreignStores,
+  hubWithoutJetStream,
   jetStreamStopped,
   metaQuorumLost,
   replicaDiverged,
@@ -238,6 +239,7 @@ export class LocalDiagnosis {
     yield* duplicates.map(duplicatePeer);
     yield* this.#view.unsupportedPeers().names.map(unsupportedPeer);
     yield* rivalClusters.map(separateMetaGroup);
+    yield* this.#view.hubsWithoutJetStream().map(hubWithoutJetStream);
     if (foreignServers.length > 0) {
       yield foreignStores(name, foreignServers);
     }

@@ -188,6 +188,10 @@ export class FakeView implements ServerView {
     return this.missed;
   }
 
+  hubsWithoutJetStream(): readonly string[] {
+    return [];
+  }
+
   gateways(): GatewaysView | null {
     return this.gatewaysShown;
   }
