@@ -12,7 +12,7 @@ import { fastLinkMessage } from "../delivery/fast-link";
 import { NOT_TAKEN } from "../delivery/fast-publish";
 import { rowCount } from "../delivery/handoff";
 import { KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "../delivery/hops";
-import { inspectsLink, isInspectedOnLink } from "../delivery/inspection";
+import { inspectsLink, isInspectedOnLink, mayBeMarked } from "../delivery/inspection";
 import { mayAccept } from "../delivery/link-answers";
 import { deliverFromLink } from "../delivery/links";
 import { message } from "../delivery/message";
@@ -238,7 +238,9 @@ function yieldOp(kind: u32, payload: usize): i32 {
 
 function isTracedOrInspected(slot: Slot, account: Account, payload: usize): bool {
   return (
-    (found.header > 0 && wantsTrace(account, payload, <usize>found.header)) ||
+    (found.header > 0 &&
+      (wantsTrace(account, payload, <usize>found.header) ||
+        mayBeMarked(slot, account, payload, <usize>found.header))) ||
     (inspectsLink(slot.permissions) &&
       isInspectedOnLink(
         changetype<PermissionSet>(slot.permissions),

@@ -196,9 +196,12 @@ export abstract class LinkSession implements Link {
     // Routes and gateways drop it silently.
   }
 
-  /** Decides on a message that the fabric has selected for inspection or tracing. */
-  protected permits(_message: LinkMessage, _account: Account): boolean {
-    return true;
+  /**
+   * Decides on a message that the fabric has selected for inspection or tracing. Returns null if it
+   * is denied.
+   */
+  protected inspected(message: LinkMessage, _account: Account): LinkMessage | null {
+    return message;
   }
 
   /** Removes any claims about the requester that the peer is not trusted to make. */
@@ -302,10 +305,11 @@ export abstract class LinkSession implements Link {
       return;
     }
     const advertised = messageOf(op, this.connection.slot, account.index, named.cluster);
-    if (isTraced && !this.permits(advertised, account)) {
+    const permitted = isTraced ? this.inspected(advertised, account) : advertised;
+    if (permitted === null) {
       return;
     }
-    const message = this.sanitized(advertised, account);
+    const message = this.sanitized(permitted, account);
     const mapped = this.mapped(message, account);
     const { guard } = broker.imports.services;
     const origin = this.connection.slot;

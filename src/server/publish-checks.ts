@@ -11,15 +11,18 @@ import type { Log } from "../ports/log.ts";
 export function installPublishChecks(
   broker: Broker,
   log: Log,
-  deps: Omit<InspectionDeps, "mayCrossLeafLink">,
+  deps: Omit<InspectionDeps, "mayCrossLeafLink" | "hasHubInterest">,
 ): void {
   const { connections, fabric } = broker;
+  const sessionsFor = ({ account, subject }: Destination) =>
+    (account.isOpen ? fabric.match(account.index, subject) : []).map(
+      ({ slot }) => connections.at(slot)?.session,
+    );
   // The interest of a route or gateway may be that of a leaf node, unless a stream explains it and
   // the account has none.
   const mayCrossLeafLink = (destination: Destination): boolean => {
     const { account, subject } = destination;
-    const receivers = account.isOpen ? fabric.match(account.index, subject) : [];
-    const kinds = new Set(receivers.map(({ slot }) => connections.at(slot)?.session.kind));
+    const kinds = new Set(sessionsFor(destination).map((session) => session?.kind));
     return (
       kinds.has("leafnode") ||
       ((kinds.has("route") || kinds.has("gateway")) &&
@@ -27,7 +30,10 @@ export function installPublishChecks(
         (account.remoteLeafnodes > 0 || !deps.isStored(destination)))
     );
   };
-  const inspection = { ...deps, mayCrossLeafLink };
+  // A message from a route never goes to a hub, so only this server's own links count.
+  const hasHubInterest = (destination: Destination): boolean =>
+    sessionsFor(destination).some((session) => session?.kind === "leafnode" && session.isMidgeHub);
+  const inspection = { ...deps, mayCrossLeafLink, hasHubInterest };
   broker.clients.isStored = deps.isStored;
   broker.clients.inspector = (...first) => {
     const { inspectForJetStream } = loadEntryInspection();

@@ -3,9 +3,8 @@
 
 import { unreachable } from "../../base/assert.ts";
 import { loggable } from "../../base/loggable.ts";
-import { textAt, textOfBytes, utf8Bytes } from "../../base/text.ts";
+import { textAt, utf8Bytes } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import { headerBlock } from "../../protocol/headers.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { noSlot } from "../../wasm/fabric-handles.ts";
@@ -15,13 +14,8 @@ import type { Connection } from "../connection/connection.ts";
 import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import { announcedSize } from "./protocol-errors.ts";
-import {
-  allowed,
-  type HeaderLine,
-  type Inspection,
-  type Restriction,
-  restrictionHeader,
-} from "./publish-inspection.ts";
+import { allowed, type Inspection } from "./publish-inspection.ts";
+import { withFirstHeaders, withMarks } from "./restriction-marks.ts";
 import { isFullRollup, withSender } from "./rollup-sender.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
@@ -56,7 +50,7 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
   const result = inspect(deps, session, op, subject);
   switch (result.kind) {
     case "allowed":
-      return publishAllowed(deps, session, op, subject, result.restriction);
+      return publishAllowed(deps, session, op, subject, result.marks);
     case "responded":
       return respond(deps, session, op, subject, result.response);
     case "replyDenied":
@@ -67,10 +61,10 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
       return null;
     case "narrowed": {
       const { slot } = session.connection;
-      const extended = withHeader(headersOf(op), result.header);
+      const extended = withFirstHeaders(headersOf(op), result.header ? [result.header] : []);
       const headers =
         result.body &&
-        marked(isOversized(session, op, extended) ? headersOf(op) : extended, result.restriction);
+        withMarks(isOversized(session, op, extended) ? headersOf(op) : extended, result.marks);
       if (deps.fabric.publishTraced(slot, result.subject, true, headers, result.body) < 0) {
         refusePublish(deps, session, subject);
         return null;
@@ -85,24 +79,6 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
 
 function headersOf(op: PendingOp): Uint8Array {
   return op.bytes.slice(op.headerStart, op.headerStart + op.headerLength);
-}
-
-function marked(headers: Uint8Array, restriction: Restriction | undefined): Uint8Array {
-  return withHeader(headers, restriction && [restrictionHeader, restriction]);
-}
-
-/** The line becomes the first header, so that no malformed line of the client can hide it. */
-function withHeader(headers: Uint8Array, line: HeaderLine | undefined): Uint8Array {
-  if (line === undefined) {
-    return headers;
-  }
-  const block = textOfBytes(headers);
-  const firstLineEnd = block.indexOf("\r\n");
-  return firstLineEnd < 0
-    ? headerBlock([line])
-    : utf8Bytes(
-        `${block.slice(0, firstLineEnd)}\r\n${line.join(": ")}${block.slice(firstLineEnd)}`,
-      );
 }
 
 function respond(
@@ -141,10 +117,10 @@ function publishAllowed(
   session: Publisher,
   op: PendingOp,
   subject: string,
-  restriction: Restriction | undefined,
+  marks: readonly string[] | undefined,
 ): string | null {
   const scoped = scopedHeaders(deps, session, op);
-  const headers = restriction === undefined ? scoped : marked(scoped ?? headersOf(op), restriction);
+  const headers = marks === undefined ? scoped : withMarks(scoped ?? headersOf(op), marks);
   if (headers !== undefined && isOversized(session, op, headers)) {
     refusePublish(
       deps,

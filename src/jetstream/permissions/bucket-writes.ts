@@ -1,5 +1,6 @@
 // Keeps a restricted user from changing a bucket or an object store beyond its publish permissions,
 // through a reply subject, a deliver subject or a rollup. Confined users have stricter rules.
+// A message that a hub's mappings or imports could lead into a bucket is marked for that hub.
 
 import type { Account } from "../../accounts/account.ts";
 import { type Destination, destinationsFrom } from "../../accounts/destinations.ts";
@@ -10,6 +11,7 @@ import {
   type InspectedPublish,
   type Inspection,
 } from "../../broker/session/publish-inspection.ts";
+import { publishMark } from "../../broker/session/restriction-marks.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { headerEntries } from "../../protocol/headers.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
@@ -20,15 +22,39 @@ import { type RightsDeps, rightsIn } from "./rights.ts";
 /** The requests whose reply subject receives stored messages with their headers. */
 const readRequest = /\.(?:DIRECT\.GET|CONSUMER\.MSG\.NEXT)\./;
 
+/**
+ * Reply subjects that are never marked: inboxes, and those that servers generate.
+ * `mayLeadIntoHubBucket` in the fabric skips the same.
+ */
+const plainReply = /^(?:_INB|\$JS\.|_R_\.)/;
+
+/** A mark states permissions only for patterns with up to this many tokens before the `>`. */
+const maxMarkPrefixTokens = 16;
+
+export interface BucketDeps extends RightsDeps {
+  /** Whether a hub that reads marks has subscription interest. nats-server would store them. */
+  hasHubInterest(destination: Destination): boolean;
+}
+
+/** What a message can change apart from its own subject. */
+interface Writes {
+  /** The message is a rollup of all messages. */
+  readonly isRollup: boolean;
+  /** Reply subjects, response topics and deliver subjects. */
+  readonly targets: readonly string[];
+  /** The targets that receive stored messages. */
+  readonly ofStored: readonly string[];
+}
+
 /** `destinations` are the subjects that the publish can reach from the user's account, `home`. */
 export function inspectBucketWrites(
-  deps: RightsDeps,
+  deps: BucketDeps,
   permissions: Permissions,
   publish: InspectedPublish,
   { home, destinations }: { readonly home: Account; readonly destinations: readonly Destination[] },
 ): Inspection {
   const isForbidden = (account: Account, subject: string): boolean =>
-    (reachedFrom(deps, { account, subject })?.some((one) => keyOf(one) !== null) ?? true) &&
+    (reachedFrom(deps, { account, subject })?.some(isInBucket) ?? true) &&
     !rightsIn(deps, permissions, home, account).mayPublishAll(subject);
   // On a link, the reply subject of a consumer's delivery ends with the stored subject.
   const reply = publish.reply.startsWith(ackPrefix) ? "" : publish.reply;
@@ -54,21 +80,74 @@ export function inspectBucketWrites(
   // A get or a consumer sends the headers of a stored message, which may be a rollup.
   const isRead = destinations.some(({ subject }) => readRequest.test(subject));
   const consumers = destinations.filter(({ subject }) => subject.includes(".CONSUMER."));
-  const missing = [
-    ...(isRollup ? [publish.subject] : []),
+  const ofStored = [
     ...(isRead ? [reply, ...responseTopics] : []),
     ...consumers.map(({ subject }) => deliverSubjectOf(subject, publish.body)),
-  ]
+  ];
+  const missing = [...(isRollup ? [publish.subject] : []), ...ofStored]
     .flatMap((subject) =>
       (reachedFrom(deps, { account: home, subject }) ?? []).flatMap(
-        (reached) => wholeBucket(subject, reached) ?? [],
+        (reached) => wholeBucket(subject, reached.subject) ?? [],
       ),
     )
     .find((pattern) => !mayPublishWhole(permissions, pattern));
-  const what = isRollup ? "a rollup of all keys" : "sending stored messages to a key";
-  return missing === undefined
-    ? allowed
-    : denied(`${what} needs permission to publish to ${goQuote(missing)}`);
+  if (missing !== undefined) {
+    const what = isRollup ? "a rollup of all keys" : "sending stored messages to a key";
+    return denied(`${what} needs permission to publish to ${goQuote(missing)}`);
+  }
+  const writes = { isRollup, targets: [reply, ...targets.map((one) => one.subject)], ofStored };
+  const mark = markForHub(deps, permissions, { account: home, subject: publish.subject }, writes);
+  return mark === null ? allowed : { kind: "allowed", marks: [mark] };
+}
+
+/**
+ * Returns null unless a hub could lead one of the writes into a bucket that this server does not
+ * see. The mark has the user's permissions for these subjects, so the hub applies the same rules.
+ */
+function markForHub(
+  deps: BucketDeps,
+  permissions: Permissions,
+  published: Destination,
+  { isRollup, targets, ofStored }: Writes,
+): string | null {
+  const { account } = published;
+  const named = targets.filter((subject) => isValidLiteral(subject) && !plainReply.test(subject));
+  const stored = new Set(ofStored);
+  const isOpen = (one: Destination): boolean => !isInBucket(one) && deps.hasHubInterest(one);
+  const hasOpenTarget = named.some(
+    (subject) =>
+      (stored.has(subject) || !permissions.mayPublishAll(subject)) && isOpen({ account, subject }),
+  );
+  const reached = isRollup || hasOpenTarget ? (reachedFrom(deps, published) ?? []) : [];
+  const sent = reached.filter(deps.hasHubInterest);
+  if (!sent.some((one) => hasOpenTarget || isOpen(one))) {
+    return null;
+  }
+  const rolledUp = isRollup ? sent : [];
+  return publishMark([
+    ...rolledUp.flatMap(({ subject }) => widestPattern(permissions, published.subject, subject)),
+    ...named.flatMap((subject) => widestPattern(permissions, subject, subject)),
+  ]);
+}
+
+/**
+ * Returns the widest pattern around the subject that the user may publish to, if there is one.
+ * `sent` is the subject as the hub receives it, which an import may have given another prefix.
+ */
+function widestPattern(permissions: Permissions, subject: string, sent: string): string[] {
+  const tokens = subject.split(".", maxMarkPrefixTokens + 1);
+  for (let count = 1; count < tokens.length; count++) {
+    const prefix = tokens.slice(0, count).join(".");
+    const rest = subject.slice(prefix.length);
+    if (sent.endsWith(rest) && mayPublishWhole(permissions, `${prefix}.>`)) {
+      return [`${sent.slice(0, -rest.length)}.>`];
+    }
+  }
+  return permissions.mayPublishAll(subject) ? [sent] : [];
+}
+
+function isInBucket({ subject }: Destination): boolean {
+  return keyOf(subject) !== null;
 }
 
 /** Returns the tokens after the bucket's name, or null. A domain's prefix may precede `$KV`. */
@@ -82,14 +161,17 @@ function keyOf(subject: string): string | null {
  * Returns the subject, and those that mappings and imports make of it. Returns null if they are too
  * many.
  */
-function reachedFrom({ accounts }: RightsDeps, { account, subject }: Destination): string[] | null {
+function reachedFrom(
+  { accounts }: RightsDeps,
+  { account, subject }: Destination,
+): Destination[] | null {
   const mapped = isValidLiteral(subject) ? account.mappings.destinationsOf(subject) : [];
   const reached = [subject, ...mapped].map((one) =>
     isValidLiteral(one)
-      ? destinationsFrom(accounts, { account, subject: one })?.map((to) => to.subject)
-      : [one],
+      ? destinationsFrom(accounts, { account, subject: one })
+      : [{ account, subject: one }],
   );
-  return reached.every((subjects) => subjects !== undefined) ? reached.flat() : null;
+  return reached.every((found) => found !== null) ? reached.flat() : null;
 }
 
 /**

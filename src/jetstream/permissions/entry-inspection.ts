@@ -12,7 +12,8 @@ import {
   type InspectedPublish,
   type Inspection,
 } from "../../broker/session/publish-inspection.ts";
-import { inspectBucketWrites } from "./bucket-writes.ts";
+import type { Restriction } from "../../broker/session/restriction-marks.ts";
+import { type BucketDeps, inspectBucketWrites } from "./bucket-writes.ts";
 import { narrowRequest } from "./granted-requests.ts";
 import {
   envelopeError,
@@ -22,9 +23,9 @@ import {
   storageError,
   wildcardError,
 } from "./indirect-writes.ts";
-import { type RightsDeps, rightsIn, unknownRights } from "./rights.ts";
+import { rightsIn, unknownRights } from "./rights.ts";
 
-export interface InspectionDeps extends RightsDeps {
+export interface InspectionDeps extends BucketDeps {
   /** Generates a name for a consumer that has none. */
   newName(): string;
   /** Returns null if this server does not know the stream. */
@@ -71,7 +72,7 @@ export function inspectForJetStream(
     permissions.options.isConfined === undefined
       ? inspectBucketWrites(deps, permissions, publish, { home, destinations })
       : allowed;
-  if (ofBuckets !== allowed || publish.isFromLeafnode) {
+  if (ofBuckets.kind !== "allowed" || publish.isFromLeafnode) {
     return ofBuckets;
   }
   const { subject } = publish;
@@ -95,8 +96,10 @@ export function inspectForJetStream(
     grants === null
       ? allowed
       : narrowRequest(grants, publish, deps.newName, (name) => deps.subjectsOfStream(home, name));
-  return isMarked && (result.kind === "allowed" || result.kind === "narrowed")
-    ? { ...result, restriction: isConfined ? "confined" : "permissions" }
+  const restriction: Restriction = isConfined ? "confined" : "permissions";
+  const marks = [...(isMarked ? [restriction] : []), ...(ofBuckets.marks ?? [])];
+  return marks.length > 0 && (result.kind === "allowed" || result.kind === "narrowed")
+    ? { ...result, marks }
     : result;
 }
 

@@ -7,7 +7,7 @@ import { utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import type { ConnectionRegistry } from "../../broker/connection/connection-registry.ts";
 import type { Redirect, RedirectGuard } from "../../broker/imports/redirect-guard.ts";
-import { restrictionHeader } from "../../broker/session/publish-inspection.ts";
+import { restrictionHeader } from "../../broker/session/restriction-marks.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import { headerValue } from "../../protocol/headers.ts";

@@ -8,11 +8,9 @@ import { Permissions } from "../../accounts/permissions.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { claimOf, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
-import { loggable } from "../../base/loggable.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import { jwtDetailsOf } from "../../broker/connection/connection-record.ts";
-import { allowed } from "../../broker/session/publish-inspection.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { PermissionOptions, SubjectLists } from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -21,7 +19,6 @@ import { type ConnectOptions, connectDefaults } from "../../protocol/connect-opt
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
 import { mqttLogStream, mqttRetainedStream } from "../../subjects/reserved.ts";
-import type { LinkMessage } from "../../wasm/fabric-links.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { areRivalGroups } from "../store-conflict.ts";
@@ -184,21 +181,11 @@ export class AcceptedLeafnode extends LeafnodeSession {
     return !sameValue(this.#advertised, this.admission.identity?.permissions);
   }
 
-  /** A violation does not close the link, because any client of the leaf node can cause one. */
-  protected override permits(message: LinkMessage, account: Account): boolean {
-    if (!this.permissions.isInspected || this.#advertised === null) {
-      return true;
+  protected override get restrictedUser(): Permissions | null {
+    if (this.permissions.isInspected && this.#advertised !== null) {
+      this.#user ??= new Permissions(this.#advertised);
     }
-    this.#user ??= new Permissions(this.#advertised);
-    const publish = { ...message, isFromLeafnode: true };
-    const result = this.deps.broker.clients.inspector?.(this.#user, publish, account) ?? allowed;
-    if (result.kind === "replyDenied") {
-      this.log("error", `Publish Violation - Reply ${goQuote(message.reply)}`);
-    } else if (result.kind === "denied") {
-      const reason = loggable(result.reason);
-      this.log("error", `Publish Violation - Subject ${goQuote(message.subject)} - ${reason}`);
-    }
-    return result === allowed;
+    return this.#user;
   }
 
   /**

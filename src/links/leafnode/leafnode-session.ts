@@ -5,6 +5,7 @@
 import { type Account, mappedSubject } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
+import type { Permissions } from "../../accounts/permissions.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { makeNonce } from "../../auth/authenticator.ts";
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
@@ -59,6 +60,7 @@ import {
 } from "./leafnode-permissions.ts";
 import type { Leafnodes } from "./leafnodes.ts";
 import { LinkImports } from "./link-imports.ts";
+import { inspectLinkMessage } from "./link-inspection.ts";
 import { isImportLine } from "./shared-imports.ts";
 import type { Extension } from "./stream-extension.ts";
 
@@ -621,6 +623,22 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   protected override onEarly(): void {
     this.end(violation.authorization);
+  }
+
+  /** The link's user, if the rules that protect buckets apply to it. */
+  protected get restrictedUser(): Permissions | null {
+    return null;
+  }
+
+  protected override inspected(message: LinkMessage, account: Account): LinkMessage | null {
+    const { inspector } = this.deps.broker.clients;
+    const { maxPayload } = this.admission.slotLimitsIn(account);
+    const link = { inspector, account, user: this.restrictedUser, maxPayload };
+    const result = inspectLinkMessage(link, message);
+    if (!result.ok) {
+      this.log("error", result.refusal);
+    }
+    return result.ok ? result.value : null;
   }
 
   /**

@@ -2,6 +2,7 @@
 // delivers them when told to. The contents of trace events are tested elsewhere.
 
 import { expect, test } from "bun:test";
+import { linkKind } from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage, text } from "./fabric-stage.ts";
 
@@ -310,6 +311,49 @@ describeFabrics("inspection", (implementation) => {
     // The headers are selected for every user, so that the server can name the sender of a rollup.
     expect(selected).toEqual([isSelected, isSelected && publish.startsWith("HPUB")]);
   });
+
+  test.each([
+    ["PUB a hub.other 0\r\n\r\n", true],
+    ["PUB $JS.get hub.own 0\r\n\r\n", true],
+    ["PUB a hub.own 0\r\n\r\n", false],
+    ["PUB a leaf.other 0\r\n\r\n", false],
+    ["PUB a my.inbox 0\r\n\r\n", false],
+    ["PUB a _INBOX.other 0\r\n\r\n", false],
+  ])("selects a reply subject that a hub may redirect: %j %p", (publish, isSelected) => {
+    const here = new Stage(implementation.create(1));
+    const plain = { cluster: "", namesAccount: false, takesOrigin: false };
+    for (const name of ["hub", "leaf"] as const) {
+      const link = here.client();
+      here.fabric.links.open(link.slot, { ...plain, kind: linkKind[name] });
+      link.send(`LS+ ${name}.*\r\nLS+ _INBOX.*\r\n`);
+    }
+    const permissions = here.permissions({ publishAllow: ["a", "$JS.>", "hub.own"] });
+    const selected = [here.client({ permissions }), here.client()].map(
+      (client) => client.send(publish)[0]?.startsWith("traced") === true,
+    );
+    expect(selected).toEqual([isSelected, false]);
+  });
+
+  test.each(["hub", "leaf"] as const)(
+    "selects a %s's marked message if it may be redirected",
+    (name) => {
+      const here = new Stage(implementation.create(1));
+      const link = here.client();
+      const options = {
+        kind: linkKind[name],
+        cluster: "",
+        namesAccount: false,
+        takesOrigin: false,
+      };
+      here.fabric.links.open(link.slot, options);
+      const isSelected = (line: string): boolean =>
+        link.send(hpub("a", block(line)).replace("HPUB", "HMSG"))[0]?.startsWith("traced") === true;
+      const lines = ["Midge-Restricted: publish", "Nats-Rollup: all"];
+      expect(lines.map(isSelected)).toEqual([false, false]);
+      here.fabric.setInspectedSubjects(here.account, [], ["imported.*"]);
+      expect(lines.map(isSelected)).toEqual([true, false]);
+    },
+  );
 
   test("selects the subjects that the account lists for restricted and for confined users", () => {
     const here = new Stage(implementation.create(1));

@@ -1,0 +1,173 @@
+// Tests that a leaf node's restricted user cannot change other keys of a bucket through subjects
+// that only the hub maps or imports into it, and that its other messages are not affected.
+
+import { describe, expect, test } from "bun:test";
+import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
+import type { Received, SimulatedClient } from "../host/simulated-client.ts";
+
+const rollup = "Nats-Rollup: all\r\n";
+const bucket = { subjects: ["$KV.b.>"], allow_rollup_hdrs: true, max_msgs_per_subject: 1 };
+const [middle, leaf] = [3, 4];
+
+const layouts = [
+  "one hub server",
+  "a hub cluster",
+  "a leaf cluster",
+  "a chain of leaf nodes",
+  "a restricted link in a chain",
+] as const;
+type Layout = (typeof layouts)[number];
+
+const user = (name: string, permissions?: object): string =>
+  JSON.stringify({ user: name, password: name, permissions });
+const remote = (name: string, to: number, more = ""): string =>
+  `remotes: [{ url: "nats://${name}:${name}@${ip(to)}:7422", ${more} }]`;
+const cluster = (name: string, members: readonly number[]): string =>
+  `cluster { name: ${name}, port: 6222, routes: [${members.map((at) => `"nats://${ip(at)}:6222"`)}] }`;
+
+/** In APP, `cfg.*` is mapped into the bucket, and `shared.*` is imported into another one. */
+const hubAccounts = `accounts {
+  APP { jetstream: enabled, mappings { "cfg.*": "$KV.b.{{wildcard(1)}}" }
+    imports: [{ service: { account: STORE, subject: "$KV.b.*" }, to: "shared.*" },
+      { service: { account: STORE, subject: "$JS.API.>" }, to: "$JS.store.API.>" }]
+    users: [${user("cfg")}, ${user("link")}] }
+  STORE { jetstream: enabled, exports: [{ service: "$KV.b.*" }, { service: "$JS.API.>" }]
+    users: [${user("shared")}] }
+}`;
+
+function startLeafnodes(servers: ConfiguredServers, layout: Layout, ann: string, more: string) {
+  const users = `authorization { users: [${ann}, ${user("free")}] }`;
+  if (layout === "a leaf cluster") {
+    for (const at of [middle, leaf]) {
+      const hub = `leafnodes { ${remote("link", 0, more)} }`;
+      servers.start(at, `${users}\n${cluster("L", [middle, leaf])}\n${hub}`);
+    }
+  } else if (layout.includes("chain")) {
+    const isOfLink = layout === "a restricted link in a chain";
+    servers.start(middle, `${users}\nleafnodes { port: 7422, ${remote("link", 0, more)} }`);
+    const hub = `leafnodes { ${remote(isOfLink ? "ann" : "free", middle)} }`;
+    servers.start(
+      leaf,
+      `${isOfLink ? `authorization { users: [${user("ann")}] }` : users}\n${hub}`,
+    );
+  } else {
+    servers.start(leaf, `${users}\nleafnodes { ${remote("link", 0, more)} }`);
+  }
+}
+
+/** The hub's administrators are named after the subject that leads into their bucket. */
+async function start(layout: Layout, permissions: object, ofRemote = "") {
+  const servers = new ConfiguredServers();
+  const hubs = layout === "a hub cluster" ? [0, 1, 2] : [0];
+  for (const at of hubs) {
+    const routes = hubs.length > 1 ? cluster("H", hubs) : "";
+    servers.start(
+      at,
+      `jetstream { store_dir: /data }\nleafnodes { port: 7422 }\n${routes}\n${hubAccounts}`,
+    );
+  }
+  startLeafnodes(servers, layout, user("ann", permissions), ofRemote);
+  await servers.run(3000);
+  const admins = {
+    cfg: servers.client(hubs.length - 1, "cfg"),
+    shared: servers.client(hubs.length - 1, "shared"),
+  };
+  const ann = servers.client(leaf, "ann");
+  await servers.run(100);
+  const request = (client: SimulatedClient, subject: string, body: object | string = "") =>
+    servers.finish(client.request(subject, typeof body === "string" ? body : JSON.stringify(body)));
+  for (const admin of Object.values(admins)) {
+    const config = { ...bucket, name: "KV_b", allow_direct: true, num_replicas: hubs.length };
+    await request(admin, "$JS.API.STREAM.CREATE.KV_b", config);
+  }
+  const requests: Received[] = [];
+  admins.cfg.subscribe("time", (message) => {
+    requests.push(message);
+    admins.cfg.publish(message.reply, "noon");
+  });
+  /** Whether the key "price" of that bucket has changed after the message. */
+  const changes = async (
+    prefix: keyof typeof admins,
+    ...message: Parameters<SimulatedClient["publish"]>
+  ): Promise<boolean> => {
+    await request(admins[prefix], "$KV.b.price", "100");
+    await servers.run(100);
+    ann.publish(...message);
+    await servers.run(500);
+    return (await request(admins[prefix], "$JS.API.DIRECT.GET.KV_b.$KV.b.price"))?.body !== "100";
+  };
+  await servers.run(100);
+  return { servers, admins, ann, changes, request, requests };
+}
+
+describe.each([...layouts])("with %s", (layout) => {
+  test.each([
+    ["cfg", "own", false],
+    ["cfg", ">", true],
+    ["shared", "own", false],
+    ["shared", ">", true],
+  ] as const)("a user that may write %s.%s changes others: %p", async (prefix, key, isChanged) => {
+    const { servers, changes } = await start(layout, { publish: ["time", `${prefix}.${key}`] });
+    expect([
+      await changes(prefix, `${prefix}.own`, "x", "", rollup),
+      await changes(prefix, `${prefix}.own`, "x", "", `Midge-Restricted: publish >\r\n${rollup}`),
+      await changes(prefix, "time", "", `${prefix}.price`),
+      await changes(prefix, `${prefix}.own`, "x", "", "Nats-Rollup: sub\r\n"),
+    ]).toEqual([isChanged, isChanged, isChanged, false]);
+    const violations = servers.complaints(0).filter((line) => line.includes("Publish Violation"));
+    expect(violations).toHaveLength(isChanged ? 0 : 3);
+  });
+
+  test("other replies and rollups work, and the mark is not stored", async () => {
+    const { servers, admins, ann, request, requests } = await start(layout, {
+      publish: ["time", "docs.a"],
+    });
+    const docs = { name: "DOCS", subjects: ["docs.*"], allow_rollup_hdrs: true };
+    await request(admins.cfg, "$JS.API.STREAM.CREATE.DOCS", { ...docs, allow_direct: true });
+    await request(admins.cfg, "docs.b", "old");
+    const replies: string[] = [];
+    ann.subscribe("answers.*", ({ body }) => replies.push(body));
+    admins.cfg.subscribe("answers.watched", () => undefined);
+    await servers.run(100);
+    ann.publish("time", "", "answers.own");
+    ann.publish("time", "", "answers.watched");
+    await servers.run(100);
+    ann.publish("docs.a", "all", "answers.watched", rollup);
+    await servers.run(500);
+    expect(replies).toEqual(["noon", "noon", expect.stringContaining('"seq":2')]);
+    // Only a reply subject in which the hub has interest could lead into a bucket.
+    expect(requests.map(({ headers }) => headers.includes("Midge-"))).toEqual([false, true]);
+    const first = await request(admins.cfg, "$JS.API.DIRECT.GET.DOCS", { next_by_subj: "docs.*" });
+    expect(first?.body).toBe("all");
+    expect(first?.headers).not.toContain("Midge-");
+  });
+});
+
+test("a user with confined: false is not marked", async () => {
+  const { changes } = await start("one hub server", { publish: ["cfg.own"], confined: false });
+  expect(await changes("cfg", "cfg.own", "x", "", rollup)).toBe(true);
+});
+
+test("the reply subject is checked although the remote does not export it", async () => {
+  const denied = 'deny_exports: ["cfg.>"]';
+  const { changes } = await start("one hub server", { publish: ["time"] }, denied);
+  expect(await changes("cfg", "time", "", "cfg.price")).toBe(false);
+});
+
+test("no get carries a stored rollup into the user's own key", async () => {
+  const publish = ["cfg.own", "$JS.store.API.DIRECT.GET.>"];
+  const { servers, admins, changes } = await start("one hub server", { publish });
+  admins.shared.publish("$KV.b.all", "x", "", rollup);
+  await servers.run(100);
+  expect(await changes("cfg", "$JS.store.API.DIRECT.GET.KV_b.$KV.b.all", "", "cfg.own")).toBe(
+    false,
+  );
+  expect(servers.complaints(0).join()).toContain('needs permission to publish to "cfg.>"');
+});
+
+test("an MQTT response topic is checked like a reply subject", async () => {
+  const { servers, changes, requests } = await start("one hub server", { publish: ["time"] });
+  await changes("cfg", "time", "", "_INBOX.a", "Nmqtt-Reply: cfg.price\r\n");
+  expect(requests).toEqual([]);
+  expect(servers.complaints(0).join()).toContain('delivery to "cfg.price" needs permission');
+});
