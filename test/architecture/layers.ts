@@ -335,10 +335,13 @@ export const layers: readonly Layer[] = [
 /** Files outside src/ that a module may import. */
 export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
   dashboard: ["frontend-bundle/dashboard.txt"],
-  host: ["checksum", "cipher", "compression", "fabric", "masking"].flatMap((name) => [
-    `wasm/${name}.wasm`,
-    `wasm/${name}.scalar.wasm`,
-  ]),
+  host: [
+    "package.json",
+    ...["checksum", "cipher", "compression", "fabric", "masking"].flatMap((name) => [
+      `wasm/${name}.wasm`,
+      `wasm/${name}.scalar.wasm`,
+    ]),
+  ],
   definitions: ["types/index.d.ts"],
   embedded: ["types/index.d.ts"],
   "index.ts": ["types/index.d.ts"],
