@@ -4,6 +4,9 @@ import { escapedByte, isSurrogate, textOfBytes } from "../base/text.ts";
 
 const printable = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u;
 
+/** Any character but the printable ASCII ones that stand for themselves. */
+const mayNeedEscape = /[^ !#-[\]-~]/;
+
 const shortEscapes: ReadonlyMap<number, string> = new Map([
   [0x07, "\\a"],
   [0x08, "\\b"],
@@ -17,6 +20,9 @@ const shortEscapes: ReadonlyMap<number, string> = new Map([
 ]);
 
 export function goQuote(text: string): string {
+  if (!mayNeedEscape.test(text)) {
+    return `"${text}"`;
+  }
   let quoted = '"';
   for (const character of text) {
     quoted += escaped(character);

@@ -1,6 +1,8 @@
 // Defines every numbered JetStream API error that the server sends, in one table: its status code,
 // the error code that clients check, and its text.
 
+import { shortenedLines } from "../base/shortened-lines.ts";
+
 export interface ApiError {
   readonly code: number;
   readonly errCode: number;
@@ -263,7 +265,7 @@ function refusalOf(row: string): unknown {
   const text = row.slice(10);
   const refuse = (description: string): ApiError => Object.freeze({ code, errCode, description });
   return text.includes("{")
-    ? (...values: readonly unknown[]): ApiError => refuse(filled(text, values))
+    ? (...values: readonly unknown[]): ApiError => refuse(shortenedLines(filled(text, values)))
     : refuse(text);
 }
 

@@ -1,5 +1,6 @@
 // Builds and formats the errors and warnings about locations in a configuration file.
 
+import { shortenedLines } from "../../base/shortened-lines.ts";
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 
 export interface ConfigDiagnostic {
@@ -25,7 +26,7 @@ export function diagnosticAt(
   meant: string | null = null,
 ): ConfigDiagnostic {
   return node === null
-    ? { severity, file: "", line: 0, column: 0, reason, meant }
+    ? { severity, file: "", line: 0, column: 0, reason: shortenedLines(reason), meant }
     : { ...diagnosticIn(severity, `${locationOf(node)}: ${reason}`, ""), meant };
 }
 
@@ -35,9 +36,10 @@ export function diagnosticAt(
  */
 export function diagnosticIn(
   severity: ConfigDiagnostic["severity"],
-  text: string,
+  message: string,
   file: string,
 ): ConfigDiagnostic {
+  const text = shortenedLines(message);
   const [, path, line, column, reason] = withLocation.exec(text) ?? [];
   if (path !== undefined) {
     return {

@@ -179,3 +179,9 @@ test("the tables have every field of the JetStream API that a user may set", () 
     fieldsIn("consumer/config/consumer", "const configRecord"),
   );
 });
+
+test("an unknown key of megabytes is reported in a short line", () => {
+  expect(() => givenIn(`${"k".repeat(3_000_000)}: 1`)).toThrow(
+    /^d\.conf:1:\d+: unknown field "k{1,256}\[\d+ characters omitted\]k{1,256}"$/,
+  );
+});

@@ -34,3 +34,9 @@ test("errors use only status codes that clients know", () => {
   expect(apiErrors.notEnabledForAccount.code).toBe(503);
   expect(apiErrors.streamDuplicateMessageConflict.code).toBe(409);
 });
+
+test("an error does not repeat a very long input", () => {
+  const { description } = apiErrors.invalidJson(`unknown field "${"k".repeat(900_000)}"`);
+  expect(description).toMatch(/^invalid JSON: unknown field "k+\[\d+ characters omitted\]k+"$/);
+  expect(description.length).toBeLessThan(1000);
+});

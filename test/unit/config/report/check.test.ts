@@ -31,6 +31,15 @@ accounts { A { users: [{ user: a, pasword: x }] }
     ]);
   });
 
+  test("do not repeat a very long key or subject", () => {
+    const long = "k".repeat(3_000_000);
+    for (const text of [`${long}: 1`, `port: $${long}`, `mappings { "a..${long}": b }`]) {
+      const [error = ""] = diagnosticsFor(quiet + text);
+      expect(error).toMatch(/^t\.conf:2.*characters omitted/);
+      expect(error.length).toBeLessThan(1000);
+    }
+  });
+
   test("do not cascade: a rule is skipped if its input could not be read", () => {
     const text = `${quiet}no_auth_user: a\naccounts { A { users: [{ user: [a] }] } }`;
     expect(diagnosticsFor(text)).toEqual(['t.conf:3:26: error: "user" takes a string, got a list']);
