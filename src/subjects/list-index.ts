@@ -73,19 +73,19 @@ export class ListIndex<Item> {
 
   #search(list: readonly Item[], pattern: string): number[] {
     const tries = this.#triesOf(list);
-    const stars = pattern.includes("*.") ? innerStarsOf(pattern) : [];
-    if (stars.length === 0) {
-      return this.#filled(tries, list, []).colliding(pattern);
-    }
+    const stars = tries.projections === null ? [] : innerStarsOf(pattern);
     const projection = tries.projections?.get(stars.join());
     if (projection !== undefined) {
       return this.#filled(projection, list, stars).colliding(pattern);
     }
     const work = new OverlapBudget();
     const found = this.#filled(tries, list, []).colliding(pattern, work);
-    tries.wastedSteps += Math.max(0, work.spent - freeSteps * (found.length + 1));
-    if (tries.wastedSteps > projectionStepsPerItem * list.length) {
-      addProjection(tries, stars.join());
+    const wasted = work.spent - freeSteps * (found.length + 1);
+    if (wasted > 0 && innerStarsOf(pattern).length > 0) {
+      tries.wastedSteps += wasted;
+      if (tries.wastedSteps > projectionStepsPerItem * list.length) {
+        addProjection(tries, innerStarsOf(pattern).join());
+      }
     }
     return found;
   }

@@ -147,10 +147,25 @@ function queueSameTokens(
     return;
   }
   const isInnerSmaller = innerCount <= outerCount;
-  const few = childrenByToken(isInnerSmaller ? inner : outer, null, budget);
-  childrenByToken(isInnerSmaller ? outer : inner, few, budget).forEach((many, token) => {
-    const same = few.get(token) ?? [];
-    queue.push(isInnerSmaller ? { inner: same, outer: many } : { inner: many, outer: same });
+  const few = isInnerSmaller ? inner : outer;
+  const many = isInnerSmaller ? outer : inner;
+  const add = (ofFew: Nodes, ofMany: Nodes): void => {
+    queue.push(isInnerSmaller ? { inner: ofFew, outer: ofMany } : { inner: ofMany, outer: ofFew });
+  };
+  // Patterns without wildcards only ever compare single nodes, which need no grouping.
+  if (few.length === 1 && many.length === 1) {
+    budget.spend(Math.min(innerCount, outerCount));
+    few[0]?.literals?.forEach((child, token) => {
+      const other = many[0]?.literals?.get(token);
+      if (other !== undefined) {
+        add([child], [other]);
+      }
+    });
+    return;
+  }
+  const byToken = childrenByToken(few, null, budget);
+  childrenByToken(many, byToken, budget).forEach((children, token) => {
+    add(byToken.get(token) ?? [], children);
   });
 }
 
