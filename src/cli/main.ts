@@ -4,6 +4,7 @@
 
 import type { Gradual } from "../base/gradual.ts";
 import { messageOrRethrow, ServerError } from "../base/server-error.ts";
+import { shortenedLines } from "../base/shortened-lines.ts";
 import { withAccessAdvice } from "../base/start-error.ts";
 import { changesBetween } from "../config/diff/changes.ts";
 import type { Flags } from "../config/flags.ts";
@@ -58,7 +59,7 @@ function print(text: string): 0 {
 }
 
 function fail(message: string): 1 {
-  process.stderr.write(`${program}: ${message}\n`);
+  process.stderr.write(`${program}: ${shortenedLines(message)}\n`);
   return 1;
 }
 
@@ -254,7 +255,7 @@ async function signalServers(request: string): Promise<number> {
     return read && watchReload(read, host.timers);
   });
   for (const message of messages) {
-    process.stderr.write(`${program}: ${message}\n`);
+    process.stderr.write(`${program}: ${shortenedLines(message)}\n`);
   }
   return isFailure ? 1 : 0;
 }
@@ -268,7 +269,7 @@ function runRequest(request: Request, commands: readonly Command[]): number | Pr
     case "tls-help":
       return print(tlsHelp());
     case "misused":
-      process.stderr.write(`${request.message}\n`);
+      process.stderr.write(`${shortenedLines(request.message)}\n`);
       return 1;
     case "refused":
       return fail(request.message);

@@ -53,6 +53,12 @@ describe("the program", () => {
     });
   });
 
+  test("does not repeat a very long flag or command", () => {
+    for (const argument of [`--${"k".repeat(10_000)}`, "k".repeat(10_000)]) {
+      expect(run(argument).err).toMatch(/^.{1,300}\[\d+ characters omitted\].{1,256}\n$/);
+    }
+  });
+
   test("checks and shows a configuration with the config commands", () => {
     expect(run("config", "check", "good.conf", "--strict")).toMatchObject({ code: 1 });
     expect(run("config", "check", "good.conf").code).toBe(0);
