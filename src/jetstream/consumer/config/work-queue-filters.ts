@@ -1,6 +1,7 @@
 // Indexes the filters of a work queue's consumers, and rejects a consumer that would share a
 // message with another one.
 
+import { OverlapBudget, overlapLimitText } from "../../../subjects/overlap-budget.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { anyTail } from "../../../subjects/tokens.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -60,19 +61,27 @@ export class WorkQueueFilters {
     }
     const own = this.#byName.get(name);
     this.delete(name);
-    const refusal = this.#checkOverlap(config);
+    const refusal = this.#checkOverlap(config, own);
     if (own !== undefined) {
       this.#add(name, own);
     }
     return refusal;
   }
 
-  #checkOverlap(config: ConsumerConfig): ApiError | null {
+  /** `own` are the filters that the consumer already has, which were checked when it got them. */
+  #checkOverlap(config: ConsumerConfig, own: readonly string[] = []): ApiError | null {
     const filters = filtersOf(config);
     if (this.#byName.size > 0 && filters.length === 0) {
       return apiErrors.consumerWqMultipleUnfiltered;
     }
-    return this.#names.collides(filters) ? apiErrors.consumerWqConsumerNotUnique : null;
+    const budget = new OverlapBudget();
+    const collides = this.#names.collides(filters, budget);
+    if (!budget.isExhausted) {
+      return collides ? apiErrors.consumerWqConsumerNotUnique : null;
+    }
+    return new Set(filters).isSubsetOf(new Set(own))
+      ? null
+      : apiErrors.consumerCreate(`filters and those of other consumers have ${overlapLimitText}`);
   }
 
   #add(name: string, filters: readonly string[]): void {

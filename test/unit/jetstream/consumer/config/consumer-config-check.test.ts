@@ -14,6 +14,7 @@ import {
 } from "../../../../../src/jetstream/consumer/config/consumer-defaults.ts";
 import { WorkQueueFilters } from "../../../../../src/jetstream/consumer/config/work-queue-filters.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import { crossed, tangled } from "../../../../support/wildcard-lists.ts";
 import { plainConfig } from "../../stream/stream-rig.ts";
 import { askedConfig, noConsumerLimits, seconds } from "../consumer-rig.ts";
 
@@ -229,4 +230,20 @@ test("consumers of a work queue cannot overlap", () => {
   const other = { name: "B", config: filled({ filterSubject: "s.b" }) };
   expect(new WorkQueueFilters([a, other]).checkChanged("A", filled({}))?.errCode).toBe(10099);
   expect(new WorkQueueFilters([a]).checkChanged("A", filled({}))).toBeNull();
+});
+
+test("a redundant filter is found among many, and filters too costly to compare are accepted", () => {
+  expect(refusal({ filterSubjects: crossed(4000) })).toBe(0);
+  expect(refusal({ filterSubjects: [...crossed(4000), "z.2.a.r"] })).toBe(10138);
+  expect(refusal({ filterSubjects: tangled(10_000) })).toBe(0);
+});
+
+test("a work queue rejects new filters that are too costly to compare with the others", () => {
+  const first = filled({ filterSubjects: tangled(2000) });
+  const second = filled({ filterSubjects: tangled(2000, "x") });
+  const filters = new WorkQueueFilters([{ name: "first", config: first }]);
+  expect(filters.checkNew(second)?.description).toContain("combinations of wildcards");
+  expect(filters.checkNew(filled({ filterSubjects: crossed(4000) }))).toBeNull();
+  filters.set({ name: "stored", config: second });
+  expect(filters.checkChanged("stored", second)).toBeNull();
 });
