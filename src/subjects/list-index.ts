@@ -13,7 +13,7 @@ import { anyTail, anyToken, separator, tokensOf } from "./tokens.ts";
 /** Lists up to this length get no trie, because a server may have very many of them. */
 const shortListLength = 4;
 
-/** The projections that one list keeps. A further one replaces the oldest. */
+/** The projections of one list. Searches with other wildcards use its plain trie. */
 const maxProjections = 8;
 
 /** A search that takes up to this many steps, and this many for each result, wastes none. */
@@ -112,11 +112,9 @@ function newTries(): Tries {
 function addProjection(tries: Tries, key: string): void {
   tries.wastedSteps = 0;
   tries.projections ??= new Map();
-  const [oldest = ""] = tries.projections.keys();
-  if (tries.projections.size === maxProjections) {
-    tries.projections.delete(oldest);
+  if (tries.projections.size < maxProjections) {
+    tries.projections.set(key, { positions: new PatternTrie(), count: 0 });
   }
-  tries.projections.set(key, { positions: new PatternTrie(), count: 0 });
 }
 
 /** Returns the indexes of the `*` tokens before the last token, in ascending order. */

@@ -27,7 +27,8 @@ export function listsOverlap(
   second: readonly string[],
   budget?: OverlapBudget,
 ): boolean {
-  const [few, many] = first.length <= second.length ? [first, second] : [second, first];
+  const few = first.length <= second.length ? first : second;
+  const many = few === first ? second : first;
   return few.length <= maxSingleLookups
     ? few.some((pattern) => patterns.candidates(many, pattern).some((one) => collide(one, pattern)))
     : PatternTrie.of(few).collides(many, budget);

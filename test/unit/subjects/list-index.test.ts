@@ -34,7 +34,7 @@ test.each(Object.entries(shapes))(
   },
 );
 
-test("projections give the same candidates while they are replaced and the list grows", () => {
+test("a growing list gets a limited number of projections, which give the same candidates", () => {
   let indexings = 0;
   const index = new ListIndex<string>((item) => {
     indexings++;
@@ -51,5 +51,5 @@ test("projections give the same candidates while they are replaced and the list 
       }
     }
   }
-  expect(indexings).toBeGreaterThan(10 * list.length);
+  expect(indexings).toBe(9 * list.length);
 });
