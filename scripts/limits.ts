@@ -1,6 +1,6 @@
-// Updates the values in docs/internals/limits.md from the constants in the source: bun
-// scripts/limits.ts. Each table row names a constant and its file. A test checks that the page is
-// current.
+// Updates the values in docs/internals/limits.md, which lists the limits that a user can reach,
+// from the constants in the source: bun scripts/limits.ts. Each table row names a constant and its
+// file. A test checks that the page is current.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";

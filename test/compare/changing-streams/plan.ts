@@ -44,8 +44,8 @@ export function planOf(seed: number): Plan {
   const isLarge = seed % 10 === 0;
   const replicas = seed % 10 === 5 ? 3 : 1;
   const storage = random.isOne(5) ? "memory" : "file";
-  // With the old messages, every stream exceeds the thresholds of 32,768 and 65,536 messages in
-  // docs/internals/limits.md.
+  // With the old messages, every stream exceeds the thresholds of 32,768 and 65,536 messages that
+  // the store and the duplicate window have.
   const messages = isLarge ? largeMessages : 56_000;
   const failures: Step["failure"][] =
     replicas > 1 ? [null, "step-down", "kill leader"] : [null, null, null, null];
