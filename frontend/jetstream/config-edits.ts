@@ -3,13 +3,11 @@
 
 import { type Config, type ConfigField, configOf, fieldText, typedText } from "./config-fields.ts";
 
-/** The server keeps these metadata keys if an update omits them. */
-const guaranteeKeys: readonly string[] = [
-  "midge.reads",
-  "midge.write_caching",
-  "midge.dead_letter.subject",
-  "midge.order.on_failure",
-];
+/**
+ * The server keeps these metadata keys if an update omits them. `scripts/frontend-bundle.ts` takes
+ * them from the table of settings, so that the page need not include the whole table.
+ */
+declare const keptMetadataKeys: readonly string[];
 
 /** Distinguishes the metadata's keys from the settings. */
 const inMetadata = "metadata ";
@@ -72,7 +70,7 @@ export function editOf(
     ) {
       continue;
     }
-    const isRemoved = mine.get(path) === undefined && guaranteeKeys.includes(key);
+    const isRemoved = mine.get(path) === undefined && keptMetadataKeys.includes(key);
     result.set(path, isRemoved ? "" : mine.get(path));
     changes.push(`${path}=${own}`);
     if (other !== old && other !== own) {

@@ -3,7 +3,14 @@
 // those of the JetStream API.
 
 import type { ConsumerDefinition, StreamDefinition } from "../../types/index.d.ts";
+import { unreachable } from "../base/assert.ts";
 import { extensionKeys } from "../formats/extension-keys.ts";
+import {
+  allSettings,
+  isKept,
+  type MetadataSetting,
+  metadataSettings,
+} from "../formats/metadata-settings.ts";
 import {
   blockOf,
   count,
@@ -83,7 +90,6 @@ const republishSource: FieldKind = {
 const permanentFlag = safeIfSetTo(false, risks.isPermanent);
 /** Delete markers turn `allow_msg_ttl` on. */
 const markerRule = safeIf(({ before }) => before["allow_msg_ttl"] === true, risks.isPermanent);
-const deadLetterRule = safeIf(({ defined }) => defined !== "", risks.discards);
 
 export const streamFields: Readonly<
   Record<Exclude<keyof StreamDefinition, "consumers" | "replicas">, Field>
@@ -173,32 +179,32 @@ export const consumerFields: Readonly<Record<keyof ConsumerDefinition, Field>> =
   priority_groups: field(texts, alwaysSafe),
   priority_policy: field(oneOf("none", "overflow", "pinned_client", "prioritized"), alwaysSafe),
   priority_timeout: field(defaulted(duration), alwaysSafe),
-  dead_letter_subject: field(text, deadLetterRule),
+  dead_letter_subject: field(text, settingRule(metadataSettings.deadLetterSubject)),
 };
 
-type SettingKeys = (typeof extensionKeys)["stream"] & (typeof extensionKeys)["consumer"];
-
-const { stream: streamKeys, consumer: consumerKeys } = extensionKeys;
-/** Tiered storage cannot be turned off once the bucket has messages of the stream. */
-const tierRule = safeIf(({ before }) => {
-  const stored = ownMetadata(before["metadata"]);
-  return streamKeys.tierLocalBytes in stored || streamKeys.tierLocalAge in stored;
-}, risks.isPermanent);
-
-const settingRules: Readonly<Record<SettingKeys[keyof SettingKeys], UpdateRule>> = {
-  [streamKeys.reads]: alwaysSafe,
-  [streamKeys.allowStale]: alwaysSafe,
-  [streamKeys.writeCaching]: safeIfSetTo("false", risks.discards),
-  [streamKeys.tierLocalBytes]: tierRule,
-  [streamKeys.tierLocalAge]: tierRule,
-  [consumerKeys.deadLetterSubject]: deadLetterRule,
-  [consumerKeys.allowMissed]: alwaysSafe,
-  [consumerKeys.orderKey]: immutable,
-  [consumerKeys.orderOnFailure]: safeIf(({ current }) => current !== "block", risks.skips),
-};
+function settingRule(setting: MetadataSetting): UpdateRule {
+  const { unsafeUpdate, guarantee } = setting;
+  if (unsafeUpdate === null) {
+    return alwaysSafe;
+  }
+  const risk = risks[unsafeUpdate.risk];
+  switch (unsafeUpdate.when) {
+    case "fromKept":
+      return safeIf(({ current }) => !isKept(setting, String(current ?? "")), risk);
+    case "toUnkept":
+      return safeIf(({ defined }) => isKept(setting, String(defined)), risk);
+    case "addsGuarantee":
+      return safeIf(({ before }) => {
+        const stored = ownMetadata(before["metadata"]);
+        return allSettings.some((one) => one.guarantee === guarantee && one.key in stored);
+      }, risk);
+    default:
+      return unreachable(unsafeUpdate.when);
+  }
+}
 
 /** The rules for the metadata keys that a server interprets. Any other key is only a label. */
 export const metadataRules: ReadonlyMap<string, UpdateRule> = new Map([
-  ...Object.entries(settingRules),
+  ...allSettings.map((setting) => [setting.key, settingRule(setting)] as const),
   ...Object.values(extensionKeys.migration).map((key) => [key, neverSafe(risks.discards)] as const),
 ]);

@@ -17,8 +17,8 @@ import {
   locationOf,
   valueUnder,
 } from "../config/syntax/tree.ts";
-import { extensionKeys } from "../formats/extension-keys.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
+import { metadataSettings } from "../formats/metadata-settings.ts";
 import { withBucketOrigins } from "./bucket-origins.ts";
 import type { AccountDefinitions, Definition } from "./definition.ts";
 import { definitionsJson } from "./definitions-json.ts";
@@ -353,7 +353,7 @@ function readConsumer(node: ConfigNode, stream: string, diagnostics: Diagnostics
     // The server reports this field in the metadata.
     given["metadata"] = {
       ...ownMetadata(given["metadata"]),
-      [extensionKeys.consumer.deadLetterSubject]: dead_letter_subject,
+      [metadataSettings.deadLetterSubject.key]: dead_letter_subject,
     };
   }
   // A consumer has one of the two fields, so setting either clears the other.

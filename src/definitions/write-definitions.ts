@@ -10,6 +10,7 @@ import {
 } from "../client/bucket-config.ts";
 import { extensionKeys } from "../formats/extension-keys.ts";
 import { isJsonObject, type JsonObject } from "../formats/json-fields.ts";
+import { metadataSettings } from "../formats/metadata-settings.ts";
 import { withBucketNames, withBucketOrigins } from "./bucket-origins.ts";
 import { definitionsJson } from "./definitions-json.ts";
 import { integerIn, ownMetadata, writeFields } from "./field-kinds.ts";
@@ -132,7 +133,7 @@ function fieldsOf(
 }
 
 function consumerEntryOf(config: JsonObject, stream: JsonObject): JsonObject {
-  const { [extensionKeys.consumer.deadLetterSubject]: dead_letter_subject, ...metadata } =
+  const { [metadataSettings.deadLetterSubject.key]: dead_letter_subject, ...metadata } =
     ownMetadata(config["metadata"]);
   const name = config["durable_name"] || config["name"];
   return writeFields(

@@ -5,8 +5,8 @@
 import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
 import { isExposed } from "../config/options/listen-options.ts";
-import { extensionKeys } from "../formats/extension-keys.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
+import { metadataSettings } from "../formats/metadata-settings.ts";
 import { type ConsumerSample, checkConsumer } from "../monitor/diagnosis/consumer-checks.ts";
 import { type Diagnostic, type Finding, readFindings } from "../monitor/diagnosis/diagnostic.ts";
 import { memoryNote } from "../monitor/diagnosis/memory-checks.ts";
@@ -148,9 +148,7 @@ function consumerSample(
     name: consumer.string("name", ""),
     settings: {
       hasMaxDeliver: config.integer("max_deliver", -1) > 0,
-      hasDeadLetterSubject: inside(config, "metadata").has(
-        extensionKeys.consumer.deadLetterSubject,
-      ),
+      hasDeadLetterSubject: inside(config, "metadata").has(metadataSettings.deadLetterSubject.key),
       discardsNew,
     },
     maxAckPending: config.integer("max_ack_pending", -1),

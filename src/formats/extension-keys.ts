@@ -1,22 +1,10 @@
-// Declares the `midge.*` metadata keys of streams and consumers, and describes the keys that look
-// like one of them but have no effect.
+// Declares the `midge.*` metadata keys that are not settings, because Midge writes them itself, and
+// describes the keys that look like a setting but have no effect.
 
 import { nearestWord } from "../base/nearest-word.ts";
+import { type AssetKind, settingsOf } from "./metadata-settings.ts";
 
 export const extensionKeys = {
-  stream: {
-    reads: "midge.reads",
-    allowStale: "midge.direct_get.allow_stale",
-    writeCaching: "midge.write_caching",
-    tierLocalBytes: "midge.tier.local_bytes",
-    tierLocalAge: "midge.tier.local_age",
-  },
-  consumer: {
-    deadLetterSubject: "midge.dead_letter.subject",
-    orderKey: "midge.order.key",
-    orderOnFailure: "midge.order.on_failure",
-    allowMissed: "midge.allow_missed",
-  },
   /** `midge migrate` sets these on streams. */
   migration: {
     copy: "midge.migrate.copy",
@@ -50,8 +38,6 @@ export const tierStatusPrefix = "midge.tier.status.";
 const maxReportedKeys = 5;
 /** An ignored key is truncated to this length before it is compared and reported. */
 const maxReportedKeyLength = 64;
-
-type AssetKind = "stream" | "consumer";
 
 /** Whether the server adds this key to the metadata in its replies. */
 export function isStatusKey(key: string): boolean {
@@ -90,6 +76,8 @@ function warningFor(kind: AssetKind, key: string): string {
     : `${problem} (did you mean "${nearest}"?)`;
 }
 
-function keysOf(group: keyof typeof extensionKeys): readonly string[] {
-  return Object.values(extensionKeys[group]);
+function keysOf(group: AssetKind | keyof typeof extensionKeys): readonly string[] {
+  return group === "stream" || group === "consumer"
+    ? settingsOf(group).map(({ key }) => key)
+    : Object.values(extensionKeys[group]);
 }

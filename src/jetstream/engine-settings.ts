@@ -1,6 +1,6 @@
 // Declares the engine's settings, with all automatic values of the configuration already resolved.
 
-import type { GuaranteeRule } from "../base/stream-guarantee.ts";
+import type { GuaranteeRule } from "../formats/stream-guarantee.ts";
 import type { StreamSettings } from "./stream/stream-deps.ts";
 
 /** The JetStream API level of the nats-server version that this server advertises. */

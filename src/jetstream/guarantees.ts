@@ -1,9 +1,14 @@
 // Finds the guarantees that an update removes, and those that the server requires and a stream
 // lacks.
 
-import { type StreamGuarantee, streamGuarantees } from "../base/stream-guarantee.ts";
+import { required } from "../base/assert.ts";
+import {
+  type AssetKind,
+  type MetadataSetting,
+  metadataSettings,
+  settingsOf,
+} from "../formats/metadata-settings.ts";
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";
-import { deadLetterSubjectOf } from "./consumer/config/dead-letter-config.ts";
 import { keyOrderOf } from "./consumer/config/key-order-config.ts";
 import type { EngineSettings } from "./engine-settings.ts";
 import { usesCaching } from "./stream/config/caching-config.ts";
@@ -11,48 +16,70 @@ import { readModeOf } from "./stream/config/read-config.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 import { tierConfigOf } from "./stream/config/tier-config.ts";
 
-interface Definition {
+interface Definition<Test> {
   /** The settings that give the guarantee. */
   readonly needs: string;
-  isMet(config: StreamConfig, settings: EngineSettings): boolean;
+  readonly isMet: Test;
 }
 
-const ofStreams: Readonly<Record<StreamGuarantee, Definition>> = {
-  linearizable_reads: {
-    needs: "the metadata midge.reads=linearizable",
-    isMet: (config) => readModeOf(config) === "linearizable",
-  },
-  recent_reads: {
-    needs: "metadata without midge.direct_get.allow_stale",
+type StreamTest = (config: StreamConfig, settings: EngineSettings) => boolean;
+type ConsumerTest = (config: ConsumerConfig) => boolean;
+type MetadataTest = (config: Pick<StreamConfig, "metadata">) => boolean;
+
+const { allowStale, writeCaching, tierLocalBytes, tierLocalAge, orderOnFailure } = metadataSettings;
+
+const ofStreams: ReadonlyMap<string, Definition<StreamTest>> = definitionsOf<StreamTest>("stream", {
+  [allowStale.guarantee]: {
+    needs: `metadata without ${allowStale.key}`,
     isMet: (config) => readModeOf(config) !== "stale",
   },
-  synced_writes: {
-    needs:
-      "the metadata midge.write_caching=false or, with one replica, file storage, the default persist mode and sync_interval: always",
+  [writeCaching.guarantee]: {
+    needs: `the metadata ${writeCaching.key}=false or, with one replica, file storage, the default persist mode and sync_interval: always`,
     isMet: (config, { stream, syncsEveryWrite }) =>
       config.replicas > 1
         ? !usesCaching(config, stream.cachesWrites)
         : syncsEveryWrite && config.storage === "file" && config.persistMode === "default",
   },
-  tiered_storage: {
-    needs: "the metadata midge.tier.local_bytes or midge.tier.local_age",
+  [tierLocalBytes.guarantee]: {
+    needs: `the metadata ${tierLocalBytes.key} or ${tierLocalAge.key}`,
     isMet: (config) => tierConfigOf(config) !== null,
   },
-};
+});
 
-/** Order per key is not listed, because an update that removes it is rejected. */
-const ofConsumers = [
+const ofConsumers: ReadonlyMap<string, Definition<ConsumerTest>> = definitionsOf<ConsumerTest>(
+  "consumer",
   {
-    name: "dead_letters",
-    needs: "the metadata midge.dead_letter.subject",
-    isMet: (config: ConsumerConfig): boolean => deadLetterSubjectOf(config) !== "",
+    [orderOnFailure.guarantee]: {
+      ...byKeptValue(orderOnFailure),
+      isMet: (config) => keyOrderOf(config)?.blocksOnFailure === true,
+    },
   },
-  {
-    name: "block_on_failure",
-    needs: "the metadata midge.order.on_failure=block",
-    isMet: (config: ConsumerConfig): boolean => keyOrderOf(config)?.blocksOnFailure === true,
-  },
-] as const;
+);
+
+/** `rules` defines the guarantees that depend on more than the value of one key. */
+function definitionsOf<Test>(
+  asset: AssetKind,
+  rules: Readonly<Record<string, Definition<Test>>>,
+): ReadonlyMap<string, Definition<Test | MetadataTest>> {
+  return new Map<string, Definition<Test | MetadataTest>>(
+    settingsOf(asset).flatMap((setting) => {
+      const { guarantee } = setting;
+      return guarantee === null ? [] : [[guarantee, rules[guarantee] ?? byKeptValue(setting)]];
+    }),
+  );
+}
+
+/** An invalid value gives no guarantee. A server that ignores the key may have stored one. */
+function byKeptValue({ key, values, kept }: MetadataSetting): Definition<MetadataTest> {
+  const giving = kept === "any" ? values : kept;
+  return {
+    needs: `the metadata ${key}${giving === null ? "" : `=${giving.join(" or ")}`}`,
+    isMet: ({ metadata }) => {
+      const value = metadata?.[key] ?? "";
+      return giving === null ? value !== "" : giving.includes(value);
+    },
+  };
+}
 
 /** Returns a text for the log for each guarantee that the update removes. */
 export function removedFromStream(
@@ -60,19 +87,18 @@ export function removedFromStream(
   next: StreamConfig,
   settings: EngineSettings,
 ): readonly string[] {
-  return streamGuarantees.flatMap((name) => {
-    const { isMet, needs } = ofStreams[name];
-    return isMet(former, settings) && !isMet(next, settings) ? removalText(name, needs) : [];
-  });
+  return [...ofStreams]
+    .filter(([, { isMet }]) => isMet(former, settings) && !isMet(next, settings))
+    .map(([name, { needs }]) => removalText(name, needs));
 }
 
 export function removedFromConsumer(
   former: ConsumerConfig,
   next: ConsumerConfig,
 ): readonly string[] {
-  return ofConsumers
-    .filter(({ isMet }) => isMet(former) && !isMet(next))
-    .map(({ name, needs }) => removalText(name, needs));
+  return [...ofConsumers]
+    .filter(([, { isMet }]) => isMet(former) && !isMet(next))
+    .map(([name, { needs }]) => removalText(name, needs));
 }
 
 function removalText(name: string, needs: string): string {
@@ -89,14 +115,16 @@ export function unmetRequirement(
   settings: EngineSettings,
 ): string | null {
   const { name } = config;
+  const definitionOf = (guarantee: string): Definition<StreamTest> =>
+    required(ofStreams.get(guarantee), "the definition of a guarantee");
   const unmet = settings.requiredGuarantees
     .filter((rule) => (rule.account ?? account) === account)
     .filter(({ streams }) => streams.some((pattern) => matches(pattern, name)))
     .flatMap(({ guarantees }) => guarantees)
-    .find((guarantee) => !ofStreams[guarantee].isMet(config, settings));
+    .find((guarantee) => !definitionOf(guarantee).isMet(config, settings));
   return unmet === undefined
     ? null
-    : `the server's required_guarantees demand ${unmet} of this stream, which needs ${ofStreams[unmet].needs}`;
+    : `the server's required_guarantees demand ${unmet} of this stream, which needs ${definitionOf(unmet).needs}`;
 }
 
 /** A lone `*` leaves out the server's own streams, whose configuration no user chooses. */

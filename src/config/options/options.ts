@@ -2,7 +2,7 @@
 // units. The decoders in sections/ fill it in. Null means "not set" where that differs from every
 // value.
 
-import type { GuaranteeRule } from "../../base/stream-guarantee.ts";
+import type { GuaranteeRule } from "../../formats/stream-guarantee.ts";
 import type { LogSettings } from "../../ports/log.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";

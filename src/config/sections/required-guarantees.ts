@@ -1,7 +1,7 @@
 // Decodes `required_guarantees`, the rules that name the guarantees which certain streams must
 // have.
 
-import { type GuaranteeRule, streamGuarantees } from "../../base/stream-guarantee.ts";
+import { type GuaranteeRule, streamGuarantees } from "../../formats/stream-guarantee.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { type BlockKeys, field, readEntries } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";

@@ -2,7 +2,7 @@
 // and for the last hour, and logs a warning about them. The counts are not stored or replicated.
 
 import { plural } from "../../base/plural.ts";
-import { extensionKeys } from "../../formats/extension-keys.ts";
+import { metadataSettings } from "../../formats/metadata-settings.ts";
 import { type LimitName, limitNames, type StreamLimit } from "../stream/limit-removals.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { OneShotTimer, type TimerDeps } from "./one-shot-timer.ts";
@@ -30,7 +30,7 @@ interface Owner {
 
 /** False for an ephemeral consumer, which includes watchers, and for one that has opted out. */
 export function warnsOfMissed({ durable, metadata }: ConsumerConfig): boolean {
-  return durable !== "" && metadata?.[extensionKeys.consumer.allowMissed] !== "true";
+  return durable !== "" && metadata?.[metadataSettings.allowMissed.key] !== "true";
 }
 
 /** Describes the missed messages of the last hour, for the log and the diagnosis. */

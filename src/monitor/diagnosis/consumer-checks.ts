@@ -3,8 +3,8 @@
 
 import { plural } from "../../base/plural.ts";
 import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
-import { extensionKeys } from "../../formats/extension-keys.ts";
 import { goDuration } from "../../formats/go-time.ts";
+import { metadataSettings } from "../../formats/metadata-settings.ts";
 import {
   type BusyKey,
   describeMissed,
@@ -200,7 +200,7 @@ function limitAdvice(
     discardsNew || limits.every((limit) => limit === "max_age")
       ? `add workers, or ${raise}`
       : `add workers, ${raise}, or set discard: new so that a full stream rejects publishes`;
-  return `${remedies}; if the consumer may skip messages, set its metadata ${extensionKeys.consumer.allowMissed} to "true"`;
+  return `${remedies}; if the consumer may skip messages, set its metadata ${metadataSettings.allowMissed.key} to "true"`;
 }
 
 function* keyOrderProblemsOf(

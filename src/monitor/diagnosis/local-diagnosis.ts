@@ -5,9 +5,9 @@ import { globalAccountName } from "../../accounts/account-registry.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
-import { extensionKeys } from "../../formats/extension-keys.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
+import { metadataSettings } from "../../formats/metadata-settings.ts";
 import {
   type ApiConsumer,
   type ApiStream,
@@ -443,7 +443,7 @@ function consumerSample(
     settings: {
       hasMaxDeliver: consumer.config.maxDeliver > 0,
       hasDeadLetterSubject: Boolean(
-        consumer.config.metadata?.[extensionKeys.consumer.deadLetterSubject],
+        consumer.config.metadata?.[metadataSettings.deadLetterSubject.key],
       ),
       discardsNew: stream.access.config.discard === "new",
     },

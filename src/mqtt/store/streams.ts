@@ -1,7 +1,7 @@
 // Finds or creates the two streams of an account: the session log and the retained messages.
 
-import { extensionKeys } from "../../formats/extension-keys.ts";
 import { isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
+import { metadataSettings } from "../../formats/metadata-settings.ts";
 import { mqttLogStream, mqttRetainedPrefix, mqttRetainedStream } from "../../subjects/reserved.ts";
 import { internalPrefix } from "../message/topics.ts";
 import type { Reply, StreamClient } from "./stream-client.ts";
@@ -55,7 +55,7 @@ export function openStreams(
     subjects: [`${logPrefix(request.newLogId)}>`],
     // A publish is acknowledged without a write if the log shows no subscriber, so a stale read
     // would lose the message.
-    metadata: { [extensionKeys.stream.reads]: "linearizable" },
+    metadata: { [metadataSettings.reads.key]: "linearizable" },
   };
   const retained = {
     ...common,

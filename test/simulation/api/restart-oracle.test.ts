@@ -2,7 +2,7 @@
 // history, whatever its settings.
 
 import { expect, test } from "bun:test";
-import { extensionKeys } from "../../../src/formats/extension-keys.ts";
+import { allSettings } from "../../../src/formats/metadata-settings.ts";
 import {
   consumerConfigJson,
   consumerConfigKind,
@@ -71,8 +71,7 @@ test("the histories use every field of the stream and consumer configurations", 
 
 // The tier's settings need a bucket, so the histories of test/simulation/tier/ use them.
 test("the histories use every midge.* metadata setting", () => {
-  const { stream, consumer } = extensionKeys;
-  const keys = Object.values({ ...stream, ...consumer }).map((key) => `"${key}"`);
+  const keys = allSettings.map(({ key }) => `"${key}"`);
   const used = JSON.stringify([streamPatches, consumerPatches, tierSettings]);
   expect(keys).toContain('"midge.reads"');
   expect(keys.filter((key) => !used.includes(key))).toEqual([]);

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { definitionsText } from "../../../src/definitions/write-definitions.ts";
 import { extensionKeys, tierStatusPrefix } from "../../../src/formats/extension-keys.ts";
 import type { JsonObject } from "../../../src/formats/json-fields.ts";
+import { allSettings } from "../../../src/formats/metadata-settings.ts";
 
 const defaults = { name: "A", subjects: ["A"], num_replicas: 1, duplicate_window: 120e9 };
 
@@ -20,16 +21,16 @@ test("the definition of a sealed stream omits the seal, with which it cannot be 
 });
 
 test("a definition has the settings in the metadata, and no status or progress", () => {
-  const { stream, consumer, ...status } = extensionKeys;
+  const settings = allSettings.map(({ key }) => key);
   const metadataOf = (...groups: readonly object[]): JsonObject =>
     Object.fromEntries(groups.flatMap(Object.values).map((key) => [key, "1"]));
   const others = [`${tierStatusPrefix}objects`, "_nats.ver"];
-  const metadata = metadataOf(stream, consumer, ...Object.values(status), others);
+  const metadata = metadataOf(settings, ...Object.values(extensionKeys), others);
   expect(entryOf({ metadata })).toEqual({
     name: "A",
     // One of the keys says that the stream has yet to change to this retention.
     retention: "interest",
-    metadata: metadataOf(stream, consumer),
+    metadata: metadataOf(settings),
   });
 });
 

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { extensionKeys, ignoredKeyWarnings } from "../../../src/formats/extension-keys.ts";
+import { settingsOf } from "../../../src/formats/metadata-settings.ts";
 
 const metadataOf = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, "x"]));
 
@@ -22,9 +23,8 @@ test.each([
 
 test.each(["stream", "consumer"] as const)("the valid keys of a %s are not reported", (kind) => {
   const { migration, orderStatus, deadLetterStatus } = extensionKeys;
-  const own = [extensionKeys[kind], migration, orderStatus, deadLetterStatus].flatMap(
-    Object.values,
-  );
+  const settings = settingsOf(kind).map(({ key }) => key);
+  const own = [settings, migration, orderStatus, deadLetterStatus].flatMap(Object.values);
   const others = ["midge.tier.status.objects", "_nats.ver", "owner", "midgets", "bridge.reads"];
   expect(ignoredKeyWarnings(kind, metadataOf([...own, ...others]))).toEqual([]);
 });

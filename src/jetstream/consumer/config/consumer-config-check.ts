@@ -6,6 +6,7 @@ import { utf8Bytes, utf8Length } from "../../../base/text.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { goDuration } from "../../../formats/go-time.ts";
+import { invalidValueReason } from "../../../formats/metadata-settings.ts";
 import { isSubset } from "../../../subjects/overlap.ts";
 import { OverlapBudget } from "../../../subjects/overlap-budget.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
@@ -68,12 +69,18 @@ export function checkConsumerConfig(
       checkNamesMatch(config) ??
       checkMetadata(config) ??
       checkKeyOrder(config) ??
+      checkSettings(config) ??
       checkPriority(config) ??
       checkPlacement(stream)
     );
   } catch (error) {
     return apiErrors.consumerCreate(containedError(error));
   }
+}
+
+function checkSettings({ metadata }: ConsumerConfig): ApiError | null {
+  const reason = invalidValueReason("consumer", metadata);
+  return reason === null ? null : apiErrors.consumerInvalidPolicy(reason);
 }
 
 function checkNames(config: ConsumerConfig): ApiError | null {

@@ -2,7 +2,7 @@
 // metadata, so that clients that do not know the option can set it and see no unknown field in
 // responses.
 
-import { extensionKeys } from "../../../formats/extension-keys.ts";
+import { metadataSettings } from "../../../formats/metadata-settings.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
@@ -11,7 +11,7 @@ import { isReservedDestination } from "../../reserved-destination.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
 
-const subjectKey: string = extensionKeys.consumer.deadLetterSubject;
+const subjectKey: string = metadataSettings.deadLetterSubject.key;
 
 /** Returns the subject, or "" if there is none. */
 export function deadLetterSubjectOf({ metadata }: Pick<ConsumerConfig, "metadata">): string {

@@ -1,13 +1,13 @@
 // Reads and validates the `midge.order.*` keys of a consumer's metadata, which switch on ordering
 // per key.
 
-import { extensionKeys } from "../../../formats/extension-keys.ts";
+import { metadataSettings } from "../../../formats/metadata-settings.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 
 const prefix = "midge.order.";
-export const orderKey: string = extensionKeys.consumer.orderKey;
-const onFailureKey: string = extensionKeys.consumer.orderOnFailure;
+export const orderKey: string = metadataSettings.orderKey.key;
+const { key: onFailureKey, values: onFailureValues } = metadataSettings.orderOnFailure;
 
 /** The highest subject token that a key may name. */
 const maxKeyToken = 255;
@@ -78,8 +78,8 @@ function readKeyOrder(config: ConsumerConfig): KeyOrderConfig | string | null {
   if (typeof source === "string") {
     return source;
   }
-  if (onFailure !== "continue" && onFailure !== "block") {
-    return `${onFailureKey} must be continue or block`;
+  if (!onFailureValues.some((value) => value === onFailure)) {
+    return `${onFailureKey} must be ${onFailureValues.join(" or ")}`;
   }
   if (config.direct || config.sourcing) {
     return `${orderKey} can not be used for a mirror or source, which needs messages in stream order`;

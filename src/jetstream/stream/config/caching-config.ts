@@ -1,14 +1,14 @@
 // Reads and validates the stream metadata that lets replicas acknowledge a message before they have
 // synced it.
 
-import { extensionKeys } from "../../../formats/extension-keys.ts";
+import { metadataSettings } from "../../../formats/metadata-settings.ts";
 import type { ApiError } from "../../api-error.ts";
 import { readModeOf } from "./read-config.ts";
 import { invalid } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 import { tierConfigOf } from "./tier-config.ts";
 
-export const cachingKey: string = extensionKeys.stream.writeCaching;
+const cachingKey: string = metadataSettings.writeCaching.key;
 
 export function requestsCaching({ metadata }: StreamConfig): boolean {
   return metadata?.[cachingKey] === "true";
@@ -31,11 +31,7 @@ export function isVolatileReplica(config: StreamConfig, isDefault: boolean): boo
 }
 
 export function cachingRefusal(config: StreamConfig): ApiError | null {
-  const value = config.metadata?.[cachingKey] || "false";
-  if (value !== "true") {
-    return value === "false" ? null : invalid(`metadata ${cachingKey} must be "true" or "false"`);
-  }
-  const conflict = conflictOf(config);
+  const conflict = requestsCaching(config) ? conflictOf(config) : null;
   return conflict === null ? null : invalid(`write caching cannot be combined with ${conflict}`);
 }
 

@@ -7,6 +7,7 @@ import { utf8Bytes, utf8Length } from "../../../base/text.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { inUtc } from "../../../formats/json-kinds.ts";
+import { invalidValueReason } from "../../../formats/metadata-settings.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../../store/message-store.ts";
 import { cachingRefusal } from "./caching-config.ts";
@@ -56,6 +57,7 @@ const checks: readonly StreamCheck[] = [
   transformRefusal,
   republishRefusal,
   placementRefusal,
+  settingRefusal,
   readModeRefusal,
   tierRefusal,
   cachingRefusal,
@@ -102,6 +104,11 @@ function textRefusal({ description, metadata }: OpenConfig): ApiError | null {
   return metadataBytes(metadata) > maxMetadataBytes
     ? invalid(`stream metadata exceeds maximum size of ${maxMetadataBytes} bytes`)
     : null;
+}
+
+function settingRefusal({ metadata }: OpenConfig): ApiError | null {
+  const reason = invalidValueReason("stream", metadata);
+  return reason === null ? null : invalid(reason);
 }
 
 function replicaRefusal(config: OpenConfig): ApiError | null {

@@ -1,16 +1,17 @@
 // Reads and validates the stream metadata that moves old messages to the object store.
 
 import { bigNanosPerMicro, bigNanosPerSecond } from "../../../base/time-units.ts";
-import { extensionKeys, tierStatusPrefix } from "../../../formats/extension-keys.ts";
+import { tierStatusPrefix } from "../../../formats/extension-keys.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
+import { metadataSettings } from "../../../formats/metadata-settings.ts";
 import { parseInteger } from "../../../formats/sized-integer.ts";
 import type { ApiError } from "../../api-error.ts";
 import { invalid } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 
 export const tierPrefix = "midge.tier.";
-const bytesKey: string = extensionKeys.stream.tierLocalBytes;
-const ageKey: string = extensionKeys.stream.tierLocalAge;
+const bytesKey: string = metadataSettings.tierLocalBytes.key;
+const ageKey: string = metadataSettings.tierLocalAge.key;
 const nanosPerDay: bigint = 86_400n * bigNanosPerSecond;
 
 /**
