@@ -4,9 +4,7 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { deployment as unicode } from "../support/release-stores/0d51ce99-deployment.ts";
-import { deployment as latin1 } from "../support/release-stores/22491272-deployment.ts";
-import { deployment as complete } from "../support/release-stores/a1602891-deployment.ts";
+import { readFixture } from "../support/release-fixtures.ts";
 import { Deployment, hubs } from "../support/renaming/deployment.ts";
 import { eventually, field } from "../support/renaming/probe.ts";
 import { advanceState } from "../support/renaming/stored-state.ts";
@@ -17,13 +15,13 @@ import { expectFormats } from "../support/stored-formats.ts";
 /** The rounds of `advanceState` that the earlier release has played. */
 const storedRounds = 2;
 
-async function unpack(deployment: Deployment, archive: string): Promise<void> {
-  for (const [path, file] of await new Bun.Archive(Buffer.from(archive, "base64")).files()) {
+async function unpack(deployment: Deployment, fixture: string): Promise<void> {
+  for (const [path, bytes] of await readFixture(fixture)) {
     const [kind, ...parts] = path.split("/");
     if (kind === "bucket") {
-      deployment.bucket.objects.set(parts.join("/"), await file.bytes());
+      deployment.bucket.objects.set(parts.join("/"), bytes);
     } else {
-      await Bun.write(join(deployment.directory, ...parts), await file.bytes());
+      await Bun.write(join(deployment.directory, ...parts), bytes);
     }
   }
 }
@@ -48,21 +46,21 @@ async function lead(deployment: Deployment, at: number): Promise<void> {
 }
 
 test.each([
-  ["22491272", latin1],
-  ["0d51ce99", unicode],
-  ["a1602891", complete],
+  ["22491272", "zürich"],
+  ["0d51ce99", "zürich東京"],
+  ["a1602891", "zürich東京"],
 ])(
   "a cluster of commit %s continues with all its state, whichever server leads",
-  async (_, stored) => {
-    const words = { name: stored.name, domain: "hub", word: mixedWord };
+  async (commit, name) => {
+    const words = { name, domain: "hub", word: mixedWord };
     await using deployment = new Deployment(words, serverCommand(), true);
-    await unpack(deployment, stored.archive);
+    await unpack(deployment, `${commit}-deployment`);
     await Promise.all(hubs.map((at) => deployment.start(at)));
     for (const at of hubs) {
       await lead(deployment, at);
       await advanceState(deployment, 2, storedRounds + 1 + at);
     }
-    if (stored === complete) {
+    if (commit === "a1602891") {
       await expectFormats(deployment);
     }
     const log = deployment.servers.map((one) => one.log()).join();

@@ -4,17 +4,14 @@ import { expect, spyOn, test } from "bun:test";
 import { BackupApi } from "../../../src/backup/backup-api.ts";
 import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import { keyValueConfig } from "../../../src/client/bucket-config.ts";
-import { backupDirectory } from "../../support/release-stores/backup-format-1.ts";
+import { readFixture } from "../../support/release-fixtures.ts";
 import { commandResult } from "../../support/run-command.ts";
 import { fill } from "../tier/tier-operator.ts";
 import { numbers, TierWorld } from "../tier/tier-world.ts";
 import { BackupWorld, directory, jsonIn, spare } from "./backup-world.ts";
 
 const limitMillis = 60_000;
-const formatOneFiles = new Map<string, Uint8Array>();
-for (const [path, file] of await new Bun.Archive(Uint8Array.fromBase64(backupDirectory)).files()) {
-  formatOneFiles.set(path, await file.bytes());
-}
+const formatOneFiles: ReadonlyMap<string, Uint8Array> = await readFixture("backup-format-1");
 
 function scenario(name: string, story: (world: BackupWorld) => Promise<void>, replicas = 1): void {
   test(name, () => BackupWorld.play(replicas, 1, story), limitMillis);

@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { importConfig, startImport, writeStore } from "../../support/imported-servers.ts";
-import { importing } from "../../support/release-stores/a1602891-files.ts";
+import { readFixture } from "../../support/release-fixtures.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 /** The third server was declared lost. Returns the cluster and a function that calls its API. */
@@ -14,11 +14,7 @@ async function resumeImport(
   servers: ConfiguredServers;
   api: (subject: string, body?: string) => Promise<unknown>;
 }> {
-  const files = new Map<string, Uint8Array>();
-  const archive = new Bun.Archive(Buffer.from(importing.archive, "base64"));
-  for (const [name, file] of await archive.files()) {
-    files.set(name, await file.bytes());
-  }
+  const files = await readFixture("a1602891-importing");
   const servers = new ConfiguredServers();
   for (const at of started) {
     writeStore(servers, at, files);

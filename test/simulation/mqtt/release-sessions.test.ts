@@ -9,20 +9,17 @@ import {
   publishIn,
   subscribePacket,
 } from "../../support/raw-mqtt.ts";
-import { store as textStore } from "../../support/release-stores/0d51ce99-mqtt.ts";
-import { store as firstStore } from "../../support/release-stores/8ef10403-mqtt.ts";
-import { store as receiptStore } from "../../support/release-stores/a1602891-mqtt.ts";
+import { readFixture, writtenMillisOf } from "../../support/release-fixtures.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { ack, MqttWorld } from "./mqtt-world.ts";
 
-async function startOnOldStore(more = "", store = firstStore): Promise<MqttWorld> {
+async function startOnOldStore(more = "", fixture = "8ef10403-mqtt"): Promise<MqttWorld> {
   const world = await MqttWorld.start("one server");
   const { simulation } = world.servers;
   const machine = simulation.machine(ip(0));
   world.servers.kill(0);
-  machine.wallOffsetMillis = store.writtenMillis + 60_000 - simulation.time.wallMillis();
-  for (const [name, file] of await new Bun.Archive(Buffer.from(store.archive, "base64")).files()) {
-    const bytes = await file.bytes();
+  machine.wallOffsetMillis = writtenMillisOf(fixture) + 60_000 - simulation.time.wallMillis();
+  for (const [name, bytes] of await readFixture(fixture)) {
     machine.disk.makeDirectory(`/${name.slice(0, name.lastIndexOf("/"))}`);
     machine.disk.openFile(`/${name}`, "create").write(bytes, 0, bytes.length, 0);
   }
@@ -70,7 +67,7 @@ test("the sessions, wills and retained messages of commit 8ef10403 resume after 
 });
 
 test("the sessions of commit a1602891 resume after its crash, and repeat no QoS 2 message", async () => {
-  const world = await startOnOldStore("", receiptStore);
+  const world = await startOnOldStore("", "a1602891-mqtt");
   expect((await world.streamState("$MQTT_log"))["first_seq"]).toBeGreaterThan(1);
   const modern = await world.connect("modern", { expiry: 60, level: 5 });
   expect(modern.take()).toEqual([
@@ -89,7 +86,7 @@ test("the sessions of commit a1602891 resume after its crash, and repeat no QoS 
 });
 
 test("the non-ASCII messages that release 1.7.1 stored are delivered, and no other is repeated", async () => {
-  const world = await startOnOldStore("", textStore);
+  const world = await startOnOldStore("", "0d51ce99-mqtt");
   expect((await world.streamState("$MQTT_log"))["first_seq"]).toBeGreaterThan(1);
   const round = (count: number): string[] =>
     ["küche", "厨房", "hall"].map((room) => `home/${room} ${count}`);

@@ -9,17 +9,22 @@ import {
 import { SegmentWalk } from "../../../src/replication/journal/segment-walk.ts";
 import { RecordChecksum } from "../../../src/storage/log/record-checksum.ts";
 import { Checksum } from "../../../src/wasm/checksum.ts";
-import { journalArchive, redoArchive } from "../../support/release-stores/13f6a981-crashed.ts";
+import { readFixture } from "../../support/release-fixtures.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { JournalStage, journalDirectory } from "../replication/journal-stage.ts";
 import { RedoStage } from "./redo-stage.ts";
 
-async function unpack(archive: string): Promise<Map<string, Uint8Array>> {
-  const files = new Map<string, Uint8Array>();
-  for (const [name, file] of await new Bun.Archive(Buffer.from(archive, "base64")).files()) {
-    files.set(`/${name}`, await file.bytes());
-  }
-  return files;
+/** `RedoStage(1, 6)` after the rounds "first", "shared" and "later", and a power failure. */
+const redoFixture = "13f6a981-redo";
+/**
+ * `JournalStage(1)`, whose "group 1" has five durable entries. A last batch with 15 more is
+ * written, but not synced.
+ */
+const journalFixture = "13f6a981-journal";
+
+async function unpack(fixture: string): Promise<Map<string, Uint8Array>> {
+  const files = await readFixture(fixture);
+  return new Map([...files].map(([name, bytes]) => [`/${name}`, bytes]));
 }
 
 async function startWith(files: ReadonlyMap<string, Uint8Array>): Promise<RedoStage> {
@@ -34,9 +39,9 @@ async function startWith(files: ReadonlyMap<string, Uint8Array>): Promise<RedoSt
 }
 
 test("messages that only an old redo file contains are recovered", async () => {
-  const stage = await startWith(await unpack(redoArchive));
+  const stage = await startWith(await unpack(redoFixture));
   expect([stage.logged, stage.redoFiles]).toEqual([[], []]);
-  const others = [...(await unpack(redoArchive))].filter(([path]) => !path.includes(".redo"));
+  const others = [...(await unpack(redoFixture))].filter(([path]) => !path.includes(".redo"));
   await expect(startWith(new Map(others))).rejects.toThrow();
 });
 
@@ -46,7 +51,7 @@ test.each([
 ])(
   "an old journal whose last batch is %s is continued in a new segment",
   async (_, lost, entries) => {
-    const files = await unpack(journalArchive);
+    const files = await unpack(journalFixture);
     const segment = files.get(`${journalDirectory}/0000000001.raft`) ?? new Uint8Array();
     const sector = Math.floor(segment.findLastIndex(Boolean) / 512) * 512;
     segment.fill(0, sector, sector + lost);

@@ -2,7 +2,7 @@
 // continue there. test/support/write-release-archive.ts generated it.
 
 import { expect, test } from "bun:test";
-import { bucketArchive } from "../../support/release-stores/350c2c8a-bucket.ts";
+import { readFixture } from "../../support/release-fixtures.ts";
 import { copies, loseAll, tier } from "./tier-operator.ts";
 import { bodyOf, numbers, TierWorld } from "./tier-world.ts";
 
@@ -12,8 +12,8 @@ const present = numbers(3, 20).filter((number) => number !== 5 && number !== 15)
 test.each([1, 3])("the bucket of commit 350c2c8a is restored on %i servers", async (servers) => {
   const world = TierWorld.of(servers, 1, { key: "secret" });
   const { cluster, bucket } = world;
-  for (const [key, file] of await new Bun.Archive(Buffer.from(bucketArchive, "base64")).files()) {
-    bucket.objects.set(key, await file.bytes());
+  for (const [key, bytes] of await readFixture("350c2c8a-bucket")) {
+    bucket.objects.set(key, bytes);
   }
   await cluster.play(async () => {
     await world.api("STREAM.NAMES");

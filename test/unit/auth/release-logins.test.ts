@@ -14,14 +14,13 @@ import { OcspVerifier } from "../../../src/tls/ocsp/ocsp-verifier.ts";
 import { ResponseCache } from "../../../src/tls/ocsp/response-cache.ts";
 import { ConfiguredServers, ip } from "../../simulation/cluster/configured-servers.ts";
 import { Simulation } from "../../simulation/host/simulation.ts";
-import { ocsp, oidc, resolver } from "../../support/release-stores/a1602891-files.ts";
+import { readFixture, writtenMillisOf } from "../../support/release-fixtures.ts";
 import { OidcRig } from "./oidc/oidc-rig.ts";
 
 const dayMillis = 24 * 60 * 60 * 1000;
 
-async function unpack(disk: Disk, { archive }: typeof resolver): Promise<void> {
-  for (const [name, file] of await new Bun.Archive(Buffer.from(archive, "base64")).files()) {
-    const bytes = await file.bytes();
+async function unpack(disk: Disk, fixture: string): Promise<void> {
+  for (const [name, bytes] of await readFixture(fixture)) {
     disk.makeDirectory(dirname(`/${name}`));
     using created = disk.openFile(`/${name}`, "create");
     created.write(bytes, 0, bytes.length, 0);
@@ -31,7 +30,7 @@ async function unpack(disk: Disk, { archive }: typeof resolver): Promise<void> {
 test("a resolver directory of commit a1602891 keeps its accounts and both kinds of deletion", async () => {
   const servers = new ConfiguredServers();
   const { disk } = servers.simulation.machine(ip(0));
-  await unpack(disk, resolver);
+  await unpack(disk, "a1602891-resolver");
   const settings = "{ type: full, dir: /jwt, allow_delete: true, hard_delete: true }";
   const server = servers.start(0, `operator: ${disk.readText("/operator")}\nresolver: ${settings}`);
   await servers.run(1000);
@@ -75,9 +74,10 @@ test.each([
   "the OIDC keys of commit a1602891 serve an outage while they are recent: %d days",
   async (days, outcome) => {
     using rig = new OidcRig();
-    await unpack(rig.host.disk, oidc);
+    await unpack(rig.host.disk, "a1602891-oidc");
     rig.issuer.isDown = true;
-    await rig.pass(oidc.writtenMillis + days * dayMillis + 60_000 - rig.host.clock.wallMillis());
+    const writtenMillis = writtenMillisOf("a1602891-oidc");
+    await rig.pass(writtenMillis + days * dayMillis + 60_000 - rig.host.clock.wallMillis());
     await rig.load("{}", 'cache_dir: "/keys"');
     const token = days === 0 ? rig.host.disk.readText("/token") : rig.issuer.token();
     expect(await rig.outcome(token)).toEqual(outcome);
@@ -88,7 +88,7 @@ test.each([
 
 test("the OCSP cache of commit a1602891 accepts and rejects peers without a responder", async () => {
   const host = new Simulation(1).machine(ip(0)).begin();
-  await unpack(host.disk, ocsp);
+  await unpack(host.disk, "a1602891-ocsp");
   const cache = new ResponseCache(host, { ...defaultOcspCacheOptions, directory: "/cache" });
   const port = new BunOcsp();
   using request = spyOn(port, "request").mockResolvedValue(refused("the responder is down"));
@@ -96,7 +96,7 @@ test("the OCSP cache of commit a1602891 accepts and rejects peers without a resp
     cache,
     ocsp: port,
     s2: host.compression.s2,
-    clock: { wallMillis: () => ocsp.writtenMillis + 60_000 },
+    clock: { wallMillis: () => writtenMillisOf("a1602891-ocsp") + 60_000 },
     log: host.log,
     publish: () => undefined,
   });

@@ -3,26 +3,7 @@
 // generated them.
 
 import { expect, spyOn, test } from "bun:test";
-import { reserving } from "../../../support/release-stores/0c232015-files.ts";
-import { store as clustered } from "../../../support/release-stores/6f5ed1f.ts";
-import { store as queued } from "../../../support/release-stores/7b1b5277-queues.ts";
-import { store as edited } from "../../../support/release-stores/8ef10403.ts";
-import { store as unstamped } from "../../../support/release-stores/13f6a981.ts";
-import { store as sourced } from "../../../support/release-stores/41ff6c01-sources.ts";
-import { store as tracked } from "../../../support/release-stores/551bcc65-queues.ts";
-import { store as recycled } from "../../../support/release-stores/562eb900.ts";
-import { store as checkpointed } from "../../../support/release-stores/635b3c41.ts";
-import { store as withTerms } from "../../../support/release-stores/22491272.ts";
-import { store as single } from "../../../support/release-stores/a1602891.ts";
-import {
-  killedPulls,
-  scrubbing,
-  stoppedPulls,
-} from "../../../support/release-stores/a1602891-files.ts";
-import { store as killed } from "../../../support/release-stores/a1602891-queues.ts";
-import { store as withFilters } from "../../../support/release-stores/a1602891-sources.ts";
-import { store as standalone } from "../../../support/release-stores/fae3a15.ts";
-import { purging } from "../../../support/release-stores/fedf8d0f-files.ts";
+import { readFixture, writtenMillisOf } from "../../../support/release-fixtures.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
 import { untilHealthy } from "../support/server-health.ts";
@@ -38,19 +19,19 @@ const unacknowledged = [3, 6, 7, 8, 9, 10, 11, 12];
 /** Returns the backups that are kept with the store, by the names of their streams. */
 async function unpack(
   cluster: StreamCluster,
-  store: typeof clustered,
+  fixture: string,
+  ageMillis = 60_000,
 ): Promise<Map<string, string>> {
-  const files = await new Bun.Archive(Buffer.from(store.archive, "base64")).files();
+  const wallMillis = writtenMillisOf(fixture) + ageMillis;
   const backups = new Map<string, string>();
-  for (const [name, file] of files) {
+  for (const [name, bytes] of await readFixture(fixture)) {
     const [server = "", ...parts] = name.split("/");
     if (server === "backups") {
-      backups.set(parts.join(), await file.text());
+      backups.set(parts.join(), new TextDecoder().decode(bytes));
       continue;
     }
     const machine = cluster.machine(cluster.at(server));
-    const bytes = await file.bytes();
-    machine.wallOffsetMillis = store.writtenMillis + 60_000 - cluster.simulation.time.wallMillis();
+    machine.wallOffsetMillis = wallMillis - cluster.simulation.time.wallMillis();
     machine.disk.makeDirectory(["/data", ...parts.slice(0, -1)].join("/"));
     machine.disk.openFile(["/data", ...parts].join("/"), "create").write(bytes, 0, bytes.length, 0);
   }
@@ -84,20 +65,20 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
 }
 
 test.each([
-  ["a killed cluster of commit a1602891", killed, 3],
-  ["a standalone server of commit a1602891", single, 1],
-  ["a cluster of commit 551bcc65", tracked, 3],
-  ["a cluster of commit 7b1b5277", queued, 3],
-  ["a cluster of commit 22491272, with term histories,", withTerms, 3],
-  ["a cluster of commit 562eb900, with recycled logs,", recycled, 3],
-  ["a cluster of commit 13f6a981", unstamped, 3],
-  ["a cluster of commit 635b3c41, with MIX2 checkpoints,", checkpointed, 3],
-  ["a cluster of commit 8ef10403", edited, 3],
-  ["a cluster of commit 6f5ed1f", clustered, 3],
-  ["a standalone server of commit fae3a15", standalone, 1],
-])("the store of %s opens with all its data", async (_, store, size) => {
+  ["a killed cluster of commit a1602891", "a1602891-queues", 3],
+  ["a standalone server of commit a1602891", "a1602891", 1],
+  ["a cluster of commit 551bcc65", "551bcc65-queues", 3],
+  ["a cluster of commit 7b1b5277", "7b1b5277-queues", 3],
+  ["a cluster of commit 22491272, with term histories,", "22491272", 3],
+  ["a cluster of commit 562eb900, with recycled logs,", "562eb900", 3],
+  ["a cluster of commit 13f6a981", "13f6a981", 3],
+  ["a cluster of commit 635b3c41, with MIX2 checkpoints,", "635b3c41", 3],
+  ["a cluster of commit 8ef10403", "8ef10403", 3],
+  ["a cluster of commit 6f5ed1f", "6f5ed1f", 3],
+  ["a standalone server of commit fae3a15", "fae3a15", 1],
+])("the store of %s opens with all its data", async (_, fixture, size) => {
   const cluster = new StreamCluster(1, []);
-  await unpack(cluster, store);
+  await unpack(cluster, fixture);
   for (let at = 0; at < size; at++) {
     cluster.start(at, size === 1 ? { cluster: null } : {});
   }
@@ -119,14 +100,14 @@ test.each([
 });
 
 test.each([
-  ["7b1b5277", queued],
-  ["551bcc65", tracked],
-  ["a1602891", killed],
+  ["7b1b5277", "7b1b5277-queues"],
+  ["551bcc65", "551bcc65-queues"],
+  ["a1602891", "a1602891-queues"],
 ])(
   "the work queues and backups of commit %s keep exactly their unfinished jobs",
-  async (_, store) => {
+  async (_, fixture) => {
     const cluster = new StreamCluster(1, []);
-    const backups = await unpack(cluster, store);
+    const backups = await unpack(cluster, fixture);
     for (const at of [0, 1, 2]) {
       cluster.start(at);
     }
@@ -161,13 +142,13 @@ test.each([
 );
 
 test.each([
-  ["41ff6c01", sourced],
-  ["a1602891", withFilters],
+  ["41ff6c01", "41ff6c01-sources"],
+  ["a1602891", "a1602891-sources"],
 ])(
   "the edited sources of commit %s continue, and confirm only what they copied",
-  async (_, store) => {
+  async (_, fixture) => {
     const cluster = new StreamCluster(1, []);
-    await unpack(cluster, store);
+    await unpack(cluster, fixture);
     cluster.start(0, { cluster: null });
     await cluster.play(async () => {
       await untilHealthy(cluster);
@@ -201,7 +182,7 @@ test.each([1, 2, 3])(
   "replicas of commit 8ef10403 whose log has dropped an update open with the new limit (seed %d)",
   async (seed) => {
     const cluster = new StreamCluster(seed, []);
-    await unpack(cluster, edited);
+    await unpack(cluster, "8ef10403");
     for (const at of [0, 1, 2]) {
       cluster.start(at);
     }
@@ -218,7 +199,7 @@ test.each([1, 2, 3])(
 
 test("the scrubber resumes at the position that commit a1602891 saved", async () => {
   const cluster = new StreamCluster(1, []);
-  await unpack(cluster, scrubbing);
+  await unpack(cluster, "a1602891-scrubbing");
   using prefetch = spyOn(cluster.machine(0).disk, "prefetch");
   cluster.start(0, { cluster: null });
   await cluster.play(() => cluster.pause(8000));
@@ -229,13 +210,13 @@ test("the scrubber resumes at the position that commit a1602891 saved", async ()
 });
 
 test.each([
-  ["stopped", stoppedPulls],
-  ["killed", killedPulls],
+  ["stopped", "a1602891-stopped-pulls"],
+  ["killed", "a1602891-killed-pulls"],
 ])(
   "the pull requests of a %s cluster of commit a1602891 keep their counts and deadlines",
-  async (_, store) => {
+  async (_, fixture) => {
     const cluster = new StreamCluster(1, []);
-    await unpack(cluster, store);
+    await unpack(cluster, fixture);
     // Both requests had 115 seconds left, and the stores are opened a minute later. The first
     // asked for 3 messages and had received one, and the second asked for 5.
     const received = ["first", "second"].map((inbox) => {
@@ -261,7 +242,7 @@ test.each([
 
 test("the erasure of a purge that commit fedf8d0f began is completed", async () => {
   const cluster = new StreamCluster(1, []);
-  await unpack(cluster, purging);
+  await unpack(cluster, "fedf8d0f-purging");
   expect(filesWith(cluster, 0, "secret")).toHaveLength(1);
   cluster.start(0, { cluster: null });
   await cluster.play(async () => {
@@ -275,7 +256,7 @@ test("the erasure of a purge that commit fedf8d0f began is completed", async () 
 test("a filter that commit 0c232015 reserved keeps its jobs until the stored time", async () => {
   const cluster = new StreamCluster(1, []);
   // The server starts a minute before the reservation's hour ends.
-  await unpack(cluster, { ...reserving, writtenMillis: reserving.writtenMillis + 58 * 60_000 });
+  await unpack(cluster, "0c232015-reserving", 59 * 60_000);
   cluster.start(0, { cluster: null });
   await cluster.play(async () => {
     const jobs = async (name: string): Promise<readonly string[]> =>
