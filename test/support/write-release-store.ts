@@ -7,7 +7,9 @@
 // must contain. With "mqtt" or "mqtt-text" for SERVERS, one server stores MQTT sessions instead,
 // for test/simulation/mqtt/release-sessions.test.ts. With "sources", it stores edited sources.
 // With "queues", three servers also store work queues with skipped jobs, and some backups.
+// With "backup", the fixture is a directory of `midge backup` with two points of one server.
 
+import { execFileSync } from "node:child_process";
 import {
   cpSync,
   existsSync,
@@ -49,6 +51,7 @@ const names: readonly string[] = ["one", "two", "three"].slice(
   size === "queues" ? 3 : Number(size) || 1,
 );
 const directory: string = mkdtempSync(join(tmpdir(), "midge-release-"));
+const backupDirectory: string = join(directory, "backup");
 
 function startAll(): Promise<readonly ServerProcess[]> {
   const held = new HeldPorts();
@@ -63,6 +66,15 @@ function startAll(): Promise<readonly ServerProcess[]> {
       return ServerProcess.start({ command, config: config + (names.length > 1 ? cluster : mqtt) });
     }),
   );
+}
+
+/** With "backup", adds a point to the backup directory. */
+function addPoint(): void {
+  if (size === "backup") {
+    const [program = "", ...words] = command;
+    const url = servers[0]?.url ?? "";
+    execFileSync(program, [...words, "backup", "create", backupDirectory, "-s", url]);
+  }
 }
 
 async function write(connection: NatsConnection): Promise<void> {
@@ -109,11 +121,13 @@ async function write(connection: NatsConnection): Promise<void> {
   }
   await bucket.put("kept", "first");
   await bucket.put("deleted", "value");
+  addPoint();
   await Bun.sleep(names.length > 1 ? trimMillis : 1500);
   // In a cluster, these are newer than the saved state of the replicas.
   await publish(11, 12);
   await bucket.put("kept", "second");
   await bucket.delete("deleted");
+  addPoint();
 }
 
 /**
@@ -342,10 +356,11 @@ try {
   await Promise.all(servers.map((server) => server[Symbol.asyncDispose]()));
 }
 const files: Record<string, Uint8Array> = {};
-for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
+const root: string = size === "backup" ? backupDirectory : directory;
+for (const entry of readdirSync(root, { recursive: true, withFileTypes: true })) {
   const path = join(entry.parentPath, entry.name);
   if (entry.isFile()) {
-    files[relative(directory, path)] = readFileSync(path);
+    files[relative(root, path)] = readFileSync(path);
   }
 }
 rmSync(directory, { recursive: true });

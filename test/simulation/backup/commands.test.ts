@@ -4,7 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { BackupApi } from "../../../src/backup/backup-api.ts";
 import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import { keyValueConfig } from "../../../src/client/bucket-config.ts";
-import { readFixture } from "../../support/release-fixtures.ts";
+import { readFixture, writtenMillisOf } from "../../support/release-fixtures.ts";
 import { commandResult } from "../../support/run-command.ts";
 import { fill } from "../tier/tier-operator.ts";
 import { numbers, TierWorld } from "../tier/tier-world.ts";
@@ -12,6 +12,7 @@ import { BackupWorld, directory, jsonIn, spare } from "./backup-world.ts";
 
 const limitMillis = 60_000;
 const formatOneFiles: ReadonlyMap<string, Uint8Array> = await readFixture("backup-format-1");
+const releaseFiles: ReadonlyMap<string, Uint8Array> = await readFixture("88190f24-backup");
 
 function scenario(name: string, story: (world: BackupWorld) => Promise<void>, replicas = 1): void {
   test(name, () => BackupWorld.play(replicas, 1, story), limitMillis);
@@ -253,6 +254,39 @@ scenario("a directory of format 1 is verified, restored and pruned", async (worl
   expect(await valuesOf(world, bytesAsLatin1("名前"), spare)).toEqual(["name.a=one", "name.a=two"]);
   const worker = await world.api("CONSUMER.INFO.JOBS.W", "", spare);
   expect(worker).toMatchObject({ ack_floor: { stream_seq: 1 }, num_pending: 1 });
+});
+
+scenario("a directory of commit 88190f24 is verified, restored and continued", async (world) => {
+  world.setFiles(releaseFiles);
+  world.machine.wallOffsetMillis =
+    writtenMillisOf("88190f24-backup") + 60_000 - world.cluster.simulation.time.wallMillis();
+  await world.done("verify");
+  const [first, second] = await world.points();
+  const expectStored = async (stream: string, sequences: readonly number[]): Promise<void> => {
+    const messages = await world.messages(stream, spare);
+    expect(messages.map(({ seq, data }) => [seq, atob(data ?? "")])).toEqual(
+      sequences.map((at) => [at, `m${at}|${"x".repeat(2000)}`]),
+    );
+  };
+  expect(await world.restore(first?.time ?? "")).toEqual(["EDITED", "KV_B", "LOG", "ONE", "WORK"]);
+  await expectStored("LOG", numbers(1, 10));
+  expect(await valuesOf(world, "KV_B", spare)).toEqual(["$KV.B.deleted=value", "$KV.B.kept=first"]);
+
+  await world.restore(second?.time ?? "");
+  await expectStored("LOG", numbers(1, 12));
+  await expectStored("WORK", [3, ...numbers(6, 12)]);
+  const worker = await world.api("CONSUMER.INFO.WORK.C", "", spare);
+  expect(worker).toMatchObject({
+    ack_floor: { stream_seq: 2 },
+    num_ack_pending: 2,
+    num_pending: 6,
+  });
+
+  const third = await world.create(spare);
+  await world.done("prune --keep 0s");
+  await world.done("verify");
+  await world.restore(third.time);
+  await expectStored("LOG", numbers(1, 12));
 });
 
 test(

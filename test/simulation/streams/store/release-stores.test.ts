@@ -65,6 +65,8 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
 }
 
 test.each([
+  ["a killed cluster of commit 88190f24", "88190f24-queues", 3],
+  ["a standalone server of commit 88190f24", "88190f24", 1],
   ["a killed cluster of commit a1602891", "a1602891-queues", 3],
   ["a standalone server of commit a1602891", "a1602891", 1],
   ["a cluster of commit 551bcc65", "551bcc65-queues", 3],
@@ -103,6 +105,7 @@ test.each([
   ["7b1b5277", "7b1b5277-queues"],
   ["551bcc65", "551bcc65-queues"],
   ["a1602891", "a1602891-queues"],
+  ["88190f24", "88190f24-queues"],
 ])(
   "the work queues and backups of commit %s keep exactly their unfinished jobs",
   async (_, fixture) => {
