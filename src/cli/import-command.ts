@@ -5,7 +5,7 @@ import { plural } from "../base/plural.ts";
 import { ServerError } from "../base/server-error.ts";
 import { trimEnd } from "../base/trim.ts";
 import { configure } from "../config/load.ts";
-import { defaultJetStreamOptions } from "../config/options/options.ts";
+import { defaultJetStreamOptions } from "../config/options/jetstream-options.ts";
 import { acceptClusterPlan } from "../server/import-directory.ts";
 import {
   declareServerLost,

@@ -5,7 +5,7 @@
 import { atOnce } from "../base/gradual.ts";
 import { plural } from "../base/plural.ts";
 import { DiskError, failureOf } from "../base/server-error.ts";
-import type { JetStreamOptions } from "../config/options/options.ts";
+import type { JetStreamOptions } from "../config/options/jetstream-options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { natsServerStoreProblem } from "../jetstream/public/engine.ts";
 import { type MessageStore, type StreamConfig, tierConfigOf } from "../jetstream/public/status.ts";

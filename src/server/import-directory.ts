@@ -4,7 +4,8 @@
 import { utf8Text } from "../base/bytes.ts";
 import { ServerError } from "../base/server-error.ts";
 import { utf8Bytes } from "../base/text.ts";
-import type { JetStreamOptions, Options } from "../config/options/options.ts";
+import type { JetStreamOptions } from "../config/options/jetstream-options.ts";
+import type { Options } from "../config/options/options.ts";
 import { isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Fingerprint, ImportFiles } from "../jetstream/public/nats-import.ts";
 import type { Host } from "../ports/host.ts";

@@ -3,7 +3,7 @@
 
 import { MemoryBudget } from "../base/memory-budget.ts";
 import { utf8Bytes } from "../base/text.ts";
-import type { JetStreamOptions } from "../config/options/options.ts";
+import type { JetStreamOptions } from "../config/options/jetstream-options.ts";
 import type { TieredStorage } from "../jetstream/public/engine.ts";
 import {
   MemoryStores,

@@ -5,7 +5,8 @@
 import { plural } from "../base/plural.ts";
 import { failureOf, ServerError } from "../base/server-error.ts";
 import { nameHash } from "../config/account-hashes.ts";
-import type { JetStreamOptions, Options } from "../config/options/options.ts";
+import type { JetStreamOptions } from "../config/options/jetstream-options.ts";
+import type { Options } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { isNatsServerStore } from "../jetstream/public/engine.ts";
 import {

@@ -2,7 +2,7 @@
 // statistics and monitoring endpoints.
 
 import { nanosOfMillis } from "../base/time-units.ts";
-import type { JetStreamOptions } from "../config/options/options.ts";
+import type { JetStreamOptions } from "../config/options/jetstream-options.ts";
 import { omitEmpty } from "../formats/go-json.ts";
 
 /** nats-server's default sync interval, reported when every write is synced. */

@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { dirname } from "node:path";
-import { defaultJetStreamOptions } from "../../src/config/options/options.ts";
+import { defaultJetStreamOptions } from "../../src/config/options/jetstream-options.ts";
 import { BunHost } from "../../src/host/bun-host.ts";
 import type { Host } from "../../src/ports/host.ts";
 import { StoreImport } from "../../src/server/store-import.ts";

@@ -6,10 +6,13 @@ import { atOnce } from "../../base/gradual.ts";
 import { pushAll } from "../../base/lists.ts";
 import { authTimeoutMillis } from "../options/auth-timeout.ts";
 import { reportedFeatureFlags } from "../options/feature-flags.ts";
+import { httpGatewayKeys } from "../options/http-gateway-options.ts";
+import { formatPlain } from "../options/key-table.ts";
 import type { ListenOptions } from "../options/listen-options.ts";
-import type { MqttOptions } from "../options/mqtt-options.ts";
+import { type MqttOptions, mqttKeys } from "../options/mqtt-options.ts";
 import type { OperatorModeOptions } from "../options/operator-mode-options.ts";
 import type { LogOptions, Options } from "../options/options.ts";
+import { serverKeys } from "../options/server-options.ts";
 import { defaultTlsOptions, tlsTimeoutMillis } from "../options/tls-options.ts";
 import type { WebsocketOptions } from "../options/websocket-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
@@ -18,6 +21,7 @@ import {
   authorizationDifferences,
 } from "./authorization-differences.ts";
 import { type JetStreamChange, jetStreamChanges, jetStreamRefusals } from "./jetstream-changes.ts";
+import { fixedPartOf, type KeyChange, keyChanges, keyRefusals, refusalOf } from "./key-changes.ts";
 import { type LinkChange, linkChanges } from "./link-changes.ts";
 import { sameValue } from "./same-value.ts";
 
@@ -25,7 +29,7 @@ import { sameValue } from "./same-value.ts";
  * The new values are in the new options. A change includes the old value only if that is needed to
  * apply it.
  */
-export type ConfigChange = JetStreamChange | LinkChange | OwnChange;
+export type ConfigChange = JetStreamChange | KeyChange | LinkChange | OwnChange;
 
 type OwnChange = {
   /** The log line, or null if nats-server logs nothing for this change. */
@@ -45,29 +49,14 @@ type SimpleKind =
   | "authorization-timeout"
   | "client-advertise"
   | "cluster-name"
-  | "connect-error-reports"
-  | "fast-producer-stall"
   | "feature-flags"
-  | "http-auth"
-  | "http-gateway"
   | "http-origins-reduced"
-  | "lame-duck"
-  | "max-connect-line"
-  | "max-connections"
-  | "max-control-line"
-  | "max-payload"
   | "metadata"
-  | "mqtt"
   | "no-auth-user"
   | "operator-mode"
   | "operators"
-  | "ping-interval"
-  | "ping-max"
-  | "rate-limit"
-  | "reconnect-error-reports"
   | "tags"
-  | "tls"
-  | "write-deadline";
+  | "tls";
 
 export interface ConfigChanges {
   readonly changes: readonly ConfigChange[];
@@ -93,10 +82,10 @@ export function changesBetween(
       ...logChanges(old.log, next.log),
       ...authorizationChanges(old, next, differences),
       ...tlsChangeTexts(old, next).map((text): ConfigChange => ({ kind: "tls", text })),
-      ...numberChanges(old, next),
+      ...keyChanges(serverKeys, old, next),
       ...otherChanges(old, next),
       ...featureFlagChanges(old.featureFlags, next.featureFlags),
-      ...mqttChanges(old.mqtt, next.mqtt),
+      ...(old.mqtt && next.mqtt ? keyChanges(mqttKeys, old.mqtt, next.mqtt, "MQTT ") : []),
       ...httpGatewayChanges(old, next),
       ...jetStreamChanges(old.jetStream, next.jetStream),
       ...links.changes,
@@ -203,26 +192,6 @@ function mapsUsers({ tls, websocket, mqtt, leafnodes }: Options): readonly boole
   return [tls, websocket?.tls, mqtt?.tls, leafnodes?.tls].map((block) => block?.mapsUsers ?? false);
 }
 
-const numberSettings = [
-  ["max-connections", "maxConnections", "max_connections", String],
-  ["ping-interval", "pingIntervalMillis", "ping_interval", formatDuration],
-  ["ping-max", "pingMax", "ping_max", String],
-  ["max-control-line", "maxControlLine", "max_control_line", String],
-  ["max-connect-line", "maxConnectLine", "max_connect_line", String],
-  ["max-payload", "maxPayload", "max_payload", String],
-  ["write-deadline", "writeDeadlineMillis", "write_deadline", formatDuration],
-  ["lame-duck", "lameDuckDurationMillis", "lame_duck_duration", formatDuration],
-  ["lame-duck", "lameDuckGraceMillis", "lame_duck_grace_period", formatDuration],
-  ["connect-error-reports", "connectErrorReports", "connect_error_reports", String],
-  ["reconnect-error-reports", "reconnectErrorReports", "reconnect_error_reports", String],
-] as const;
-
-function numberChanges(old: Options, next: Options): readonly ConfigChange[] {
-  return numberSettings
-    .filter(([, field]) => old[field] !== next[field])
-    .map(([kind, field, name, format]) => ({ kind, text: set(name, format(next[field])) }));
-}
-
 function featureFlagChanges(
   old: Options["featureFlags"],
   next: Options["featureFlags"],
@@ -243,7 +212,7 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
   if (old.noFastProducerStall !== next.noFastProducerStall) {
     const not = next.noFastProducerStall ? "not " : "";
     const text = `Reloaded: fast producers will ${not}be stalled`;
-    changes.push({ kind: "fast-producer-stall", text });
+    changes.push({ kind: "setting", text });
   }
   if (old.clientAdvertise !== next.clientAdvertise) {
     // nats-server logs "Reload" here instead of "Reloaded".
@@ -251,10 +220,10 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
     changes.push({ kind: "client-advertise", text });
   }
   if (!sameValue(old.rateLimits, next.rateLimits)) {
-    changes.push({ kind: "rate-limit", text: "Reloaded: rate_limit" });
+    changes.push({ kind: "setting", text: "Reloaded: rate_limit" });
   }
   if (!sameValue(old.httpAuth, next.httpAuth)) {
-    changes.push({ kind: "http-auth", text: "Reloaded: http_auth" });
+    changes.push({ kind: "setting", text: "Reloaded: http_auth" });
   }
   // If there is a cluster block, a new name also affects routes, so link-changes.ts reports it
   // instead.
@@ -293,47 +262,42 @@ function resolverPart(mode: OperatorModeOptions | null): OperatorModeOptions | n
   return mode && { ...mode, operators: [], resolverTls: tls && { ...tls, location: null } };
 }
 
-/**
- * Lists the options that cannot be reloaded, with the names and in the order that nats-server uses.
- */
+/** Lists the options that cannot be reloaded and that no row of `serverKeys` compares. */
 function fixedOptions(options: Options): readonly (readonly [string, unknown])[] {
   return [
-    ["ServerName", options.serverName ?? ""],
     ["Host", options.client.host],
     ["Port", options.client.port],
-    ["NoSublistCache", options.disableSublistCache],
-    ["NoHeaderSupport", options.noHeaderSupport],
-    ["MaxSubs", options.maxSubscriptions],
-    ["MaxSubTokens", options.maxSubscriptionTokens],
     ["SystemAccount", options.systemAccount ?? defaultSystemAccount],
-    ["NoSystemAccount", options.noSystemAccount],
-    ["ProxyProtocol", options.proxyProtocol],
     ["ProxyRequired", options.authorization.needsProxy ?? false],
     ["HTTPHost", (options.http ?? options.https)?.host ?? options.client.host],
     ["HTTPPort", options.http?.port ?? "none"],
     ["HTTPSPort", options.https?.port ?? "none"],
-    ["HTTPBasePath", options.httpBasePath],
-    ["MaxPending", options.maxPending],
     ["LogSizeLimit", options.log.sizeLimit],
     ["LogMaxFiles", options.log.maxFiles],
-    ["WriteTimeout", options.writeTimeout],
-    ["MemoryBudget", options.memoryBudget ?? "none"],
-    ["MaxClosedClients", options.maxClosedClients],
-    ["AllowedAlgorithms", options.allowedAlgorithms],
-    ["JsAccDefaultDomain", options.defaultJetStreamDomains],
   ];
 }
 
+/**
+ * The order in which nats-server reports `fixedOptions` and the rows between them. The other rows
+ * follow in the order of their table.
+ */
+const refusalOrder: readonly string[] = [
+  ...["ServerName", "Host", "Port", "NoSublistCache", "NoHeaderSupport", "MaxSubs", "MaxSubTokens"],
+  ...["SystemAccount", "NoSystemAccount", "ProxyProtocol", "ProxyRequired", "HTTPHost", "HTTPPort"],
+  ...["HTTPSPort", "HTTPBasePath", "MaxPending", "LogSizeLimit", "LogMaxFiles"],
+];
+
 function unsupportedChanges(old: Options, next: Options): readonly string[] {
   const after = new Map(fixedOptions(next));
-  const parts = fixedOptions(old)
+  const fixed = fixedOptions(old)
     .filter(([name, value]) => !sameValue(value, after.get(name)) && !isFreePort(name, next))
-    .map(([name, value]) => {
-      const values = `old=${formatSetting(value)}, new=${formatSetting(after.get(name))}`;
-      return `config reload not supported for ${name}: ${values}`;
-    });
+    .map(([name, value]) => refusalOf(name, value, after.get(name), formatPlain));
+  const rank = (name: string): number =>
+    refusalOrder.includes(name) ? refusalOrder.indexOf(name) : refusalOrder.length;
   return [
-    ...parts,
+    ...[...fixed, ...keyRefusals(serverKeys, old, next)]
+      .sort((one, other) => rank(one.name) - rank(other.name))
+      .map(({ text }) => text),
     ...blocksThatStay(old, next),
     ...jetStreamRefusals(old.jetStream, next.jetStream),
   ];
@@ -384,43 +348,9 @@ function withoutTls(websocket: WebsocketOptions | null): ListenOptions | null {
   return websocket && { ...websocket, ...{ tls: websocket.tls !== null } };
 }
 
-/**
- * The MQTT settings that a reload may change. Except for those about queues, they apply to new
- * connections.
- */
-const mqttSettings = [
-  ["ackWaitMillis", "ack_wait", formatDuration],
-  ["maxAckPending", "max_ack_pending", String],
-  ["streamReplicas", "stream_replicas", String],
-  ["inactiveThresholdMillis", "consumer_inactive_threshold", formatDuration],
-  ["maxKeepaliveSeconds", "max_keepalive", String],
-  ["sessionExpiryMillis", "session_expiry", formatDuration],
-  ["maxSessionQueueBytes", "max_session_queue", String],
-  ["maxAccountQueueBytes", "max_account_queue", String],
-  ["disconnectsOnFullQueue", "disconnect_on_full_queue", (value: number) => String(value > 0)],
-] as const;
-
-function mqttChanges(old: MqttOptions | null, next: MqttOptions | null): readonly ConfigChange[] {
-  return mqttSettings.flatMap(([field, name, format]) =>
-    next === null || old?.[field] === next[field]
-      ? []
-      : [{ kind: "mqtt", text: set(`MQTT ${name}`, format(Number(next[field]))) }],
-  );
-}
-
 function fixedMqttPart(mqtt: MqttOptions | null): ListenOptions | null {
-  const reloadable = Object.fromEntries(mqttSettings.map(([field]) => [field, 0]));
-  return mqtt && { ...mqtt, ...reloadable, ...{ tls: null } };
+  return mqtt && { ...fixedPartOf(mqttKeys, mqtt), ...{ tls: null } };
 }
-
-const httpGatewaySettings = [
-  ["requiresCredentials", "require_credentials", "authorization"],
-  ["trustedProxies", "trusted_proxies", "http-gateway"],
-  ["webhookHeaders", "webhook_headers", "http-gateway"],
-  ["webhookIdHeaders", "webhook_id_headers", "http-gateway"],
-  ["webhookOrigins", "webhook_origins", "http-gateway"],
-  ["addressHeader", "address_header", "http-gateway"],
-] as const;
 
 function httpGatewayChanges(old: Options, next: Options): readonly ConfigChange[] {
   const [before, after] = [old.httpGateway, next.httpGateway];
@@ -431,27 +361,11 @@ function httpGatewayChanges(old: Options, next: Options): readonly ConfigChange[
   if (!sameValue(before.allowedOrigins, after.allowedOrigins)) {
     const isReduced = before.allowedOrigins.some((one) => !after.allowedOrigins.includes(one));
     changes.push({
-      kind: isReduced ? "http-origins-reduced" : "http-gateway",
+      kind: isReduced ? "http-origins-reduced" : "setting",
       text: set("http_gateway allowed_origins", after.allowedOrigins),
     });
   }
-  for (const [field, key, kind] of httpGatewaySettings) {
-    if (!sameValue(before[field], after[field])) {
-      changes.push({ kind, text: `Reloaded: http_gateway ${key}` });
-    }
-  }
-  if (before.maxSessions !== after.maxSessions) {
-    changes.push({
-      kind: "http-gateway",
-      text: set("http_gateway max_sessions", after.maxSessions),
-    });
-  }
-  if (before.noAuthUser !== after.noAuthUser) {
-    changes.push({
-      kind: "no-auth-user",
-      text: set("http_gateway no_auth_user", after.noAuthUser ?? ""),
-    });
-  }
+  pushAll(changes, keyChanges(httpGatewayKeys, before, after, "http_gateway "));
   if (next.tls?.verifiesClients && !old.tls?.verifiesClients) {
     // The gateway's anonymous callers are no longer allowed.
     changes.push({ kind: "authorization", text: null });
@@ -460,7 +374,8 @@ function httpGatewayChanges(old: Options, next: Options): readonly ConfigChange[
 }
 
 function fixedHttpGatewayPart({ httpGateway: block }: Options): ListenOptions | null {
-  return block && { host: block.host, port: block.port, ...{ tls: block.tls !== null } };
+  const rest = { tls: block?.tls !== null, isForLocalPages: false };
+  return block && { ...fixedPartOf(httpGatewayKeys, block), ...rest };
 }
 
 function isSameButForPort(before: ListenOptions | null, after: ListenOptions | null): boolean {
@@ -469,14 +384,6 @@ function isSameButForPort(before: ListenOptions | null, after: ListenOptions | n
 
 function set(name: string, value: unknown): string {
   return `Reloaded: ${name} = ${String(value)}`;
-}
-
-function formatSetting(value: unknown): string {
-  if (typeof value !== "object" || value === null) {
-    return String(value);
-  }
-  const pairs = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
-  return `map[${pairs.map(([key, entry]) => `${key}:${String(entry)}`).join(" ")}]`;
 }
 
 /**

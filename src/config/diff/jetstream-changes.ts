@@ -1,9 +1,10 @@
 // Compares the running JetStream options with reloaded ones, and lists the changes that a reload
 // can apply and those that it must reject. The messages contain no secrets.
 
-import type { JetStreamOptions } from "../options/options.ts";
+import { type JetStreamOptions, jetStreamKeys } from "../options/jetstream-options.ts";
 import { bucketUrlOf } from "../options/tiered-storage-options.ts";
 import { friendlyBytes } from "../syntax/quantity.ts";
+import { keyChanges, keyRefusals } from "./key-changes.ts";
 import { sameValue } from "./same-value.ts";
 
 export interface JetStreamChange {
@@ -18,12 +19,6 @@ const sizes: readonly (readonly [SizeField, string])[] = [
   ["maxMemory", "max_mem_store"],
   ["maxStore", "max_file_store"],
 ];
-
-const reloadable = [
-  ["balancesLeaders", "balance_leaders"],
-  ["hasStatusInMetadata", "status_in_metadata"],
-  ["requiredGuarantees", "required_guarantees"],
-] as const;
 
 export function jetStreamChanges(
   old: JetStreamOptions,
@@ -43,10 +38,9 @@ export function jetStreamChanges(
   if (!sameValue(old.limits, next.limits)) {
     changes.push({ kind: "jetstream-limits", text: "Reloaded: JetStream limits" });
   }
-  for (const [field, name] of reloadable) {
-    if (next.isEnabled && !sameValue(old[field], next[field])) {
-      const value = typeof next[field] === "boolean" ? ` = ${next[field]}` : "";
-      changes.push({ kind: "jetstream-limits", text: `Reloaded: JetStream ${name}${value}` });
+  if (next.isEnabled) {
+    for (const { text } of keyChanges(jetStreamKeys, old, next, "JetStream ")) {
+      changes.push({ kind: "jetstream-limits", text });
     }
   }
   if (old.isEnabled && next.isEnabled && !sameValue(old.tieredStorage, next.tieredStorage)) {
@@ -61,7 +55,8 @@ export function jetStreamRefusals(
   next: JetStreamOptions,
 ): readonly string[] {
   const refusals = old.isEnabled ? [...storeRefusals(old, next), ...sizeRefusals(old, next)] : [];
-  return [...refusals, ...bucketRefusals(old, next), ...fixedRefusals(old, next)];
+  const fixed = keyRefusals(jetStreamKeys, old, next, next.isEnabled).map(({ text }) => text);
+  return [...refusals, ...bucketRefusals(old, next), ...fixed];
 }
 
 function bucketRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly string[] {
@@ -101,36 +96,4 @@ function sizeRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly s
     const what = text.startsWith("decreasing") ? text : `jetstream ${text}`;
     return `config reload not supported for ${what}`;
   });
-}
-
-/** Reports the options that cannot be reloaded, with the names that nats-server uses. */
-function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly string[] {
-  const parts: readonly (readonly [string, keyof JetStreamOptions, "shown" | "secret"])[] = [
-    ["NoJetStreamStrict", "isStrict", "secret"],
-    ["SyncInterval", "syncIntervalMillis", "secret"],
-    ["JetStreamWriteCaching", "cachesWrites", "shown"],
-    ["JetStreamDomain", "domain", "shown"],
-    ["JetStreamExtHint", "extensionHint", "shown"],
-    ["JetStreamKey", "key", "secret"],
-    ["JetStreamOldKey", "previousKey", "secret"],
-    ["JetStreamCipher", "cipher", "shown"],
-    ["JetStreamUniqueTag", "uniqueTag", "shown"],
-    ["JetStreamRequestQueueLimit", "requestQueueLimit", "shown"],
-    ["JetStreamInfoQueueLimit", "infoQueueLimit", "shown"],
-    ["JetStreamConcurrentIOs", "maxConcurrentIo", "shown"],
-    ["JetStreamScrubRate", "scrubRate", "shown"],
-    ["StreamMaxBufferedMsgs", "maxBufferedMessages", "shown"],
-    ["StreamMaxBufferedSize", "maxBufferedBytes", "shown"],
-  ];
-  return parts
-    .filter(([, field]) => !sameValue(old[field], next[field]) && isInForce(field, next))
-    .map(([name, field, kind]) => {
-      const values = `: old=${String(old[field] ?? "")}, new=${String(next[field] ?? "")}`;
-      return `config reload not supported for ${name}${kind === "shown" ? values : ""}`;
-    });
-}
-
-/** Removing the jetstream block resets these options, which must not make the reload fail. */
-function isInForce(field: keyof JetStreamOptions, next: JetStreamOptions): boolean {
-  return !["maxConcurrentIo", "scrubRate", "cachesWrites"].includes(field) || next.isEnabled;
 }

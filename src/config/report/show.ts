@@ -4,13 +4,14 @@
 import { atOnce } from "../../base/gradual.ts";
 import { applyFlags, type Flags, flagDefinitions } from "../flags.ts";
 import { type ConfigPorts, draftOf, optionsOf } from "../load.ts";
+import { formatPlain } from "../options/key-table.ts";
 import { withoutLogin } from "../options/link-url.ts";
 import { defaultOptions, type Options } from "../options/options.ts";
+import { type ServerValues, serverKeys } from "../options/server-options.ts";
 import { Diagnostics } from "../sections/diagnostics.ts";
 import { formatValue } from "../sections/expect.ts";
 import { ConfigSources } from "../syntax/include.ts";
 import { parseFile } from "../syntax/parser.ts";
-import { formatDuration } from "../syntax/quantity.ts";
 import {
   type ConfigContent,
   type ConfigEntries,
@@ -45,34 +46,41 @@ export const hidden = "[hidden]";
 const rows: readonly Row[] = [
   row("host net listen", "host", ({ client }) => client.host),
   row("port listen", "port", ({ client }) => client.port || -1),
-  row("server_name", "serverName", ({ serverName }) => serverName),
-  row("client_advertise", "clientAdvertise", ({ clientAdvertise }) => clientAdvertise),
+  keyRow("serverName", "serverName"),
+  keyRow("clientAdvertise", "clientAdvertise"),
   row("http_port monitor_port http", "httpPort", ({ http }) => http && (http.port || -1)),
   row("https_port https", "httpsPort", ({ https }) => https && (https.port || -1)),
-  row("max_connections max_conn", null, ({ maxConnections }) => maxConnections),
-  row("max_subscriptions max_subs", null, ({ maxSubscriptions }) => maxSubscriptions),
-  row("max_payload", null, ({ maxPayload }) => maxPayload),
-  row("max_pending", null, ({ maxPending }) => maxPending),
-  row("max_control_line", null, ({ maxControlLine }) => maxControlLine),
-  row("ping_interval", null, ({ pingIntervalMillis: millis }) => formatDuration(millis)),
-  row("ping_max", null, ({ pingMax }) => pingMax),
-  row("write_deadline", null, ({ writeDeadlineMillis: millis }) => formatDuration(millis)),
-  row("write_timeout", null, ({ writeTimeout }) => writeTimeout),
-  row("lame_duck_duration", null, (options) => formatDuration(options.lameDuckDurationMillis)),
-  row("lame_duck_grace_period", null, (options) => formatDuration(options.lameDuckGraceMillis)),
+  keyRow("maxConnections"),
+  keyRow("maxSubscriptions"),
+  keyRow("maxPayload"),
+  keyRow("maxPending"),
+  keyRow("maxControlLine"),
+  keyRow("pingIntervalMillis"),
+  keyRow("pingMax"),
+  keyRow("writeDeadlineMillis"),
+  keyRow("writeTimeout"),
+  keyRow("lameDuckDurationMillis"),
+  keyRow("lameDuckGraceMillis"),
   row("debug", "debug", ({ log }) => log.isDebug),
   row("trace", "trace", ({ log }) => log.isTrace),
   row("logtime", "logTime", ({ log }) => log.logTime),
   row("logtime_utc", "logTimeUtc", ({ log }) => log.logTimeUtc),
   row("log_file logfile", "logFile", ({ log }) => log.file),
   row("log_size_limit logfile_size_limit", "logSizeLimit", ({ log }) => log.sizeLimit),
-  row("pid_file pidfile", "pidFile", ({ pidFile }) => pidFile),
-  row("ports_file_dir", "portsFileDir", ({ portsFileDir }) => portsFileDir),
-  row("system_account system", null, ({ systemAccount }) => systemAccount ?? "$SYS"),
+  keyRow("pidFile", "pidFile"),
+  keyRow("portsFileDir", "portsFileDir"),
+  row(serverKeys.systemAccount.names, null, ({ systemAccount }) => systemAccount ?? "$SYS"),
 ];
 
 function row(names: string, flag: Row["flag"], valueIn: Row["valueIn"]): Row {
   return { names: names.split(" "), flag, valueIn };
+}
+
+function keyRow<Field extends keyof ServerValues>(field: Field, flag: Row["flag"] = null): Row {
+  const { names, format = formatPlain } = serverKeys[field];
+  return row(names, flag, (options: ServerValues) =>
+    options[field] === null ? null : format(options[field]),
+  );
 }
 
 /** Throws ConfigError if the configuration is invalid. */

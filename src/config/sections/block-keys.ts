@@ -2,6 +2,7 @@
 // tables, which are also the source of spelling suggestions and the JSON schema.
 
 import type { Gradual } from "../../base/gradual.ts";
+import type { InnerKeyTable } from "../options/key-table.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { booleanOf, durationOf, entriesOf } from "./expect.ts";
@@ -96,6 +97,22 @@ function readerOf<Reader>(
     diagnostics.unknownField(node, key, Object.keys(keys), unknownReason?.(key));
   }
   return reader ?? null;
+}
+
+/** Returns the decoders for the rows of a key table. The spellings of a key share one decoder. */
+export function decodersOf<Values>(table: InnerKeyTable<Values>): BlockKeys<Values> {
+  const decoders: Record<string, BlockKey<Values>> = {};
+  for (const name in table) {
+    const key = table[name];
+    const decode: BlockKey<Values> = (reading, node, diagnostics) => {
+      const value = key.read(node, diagnostics, reading[name]);
+      reading[name] = key.zeroMeansDefault && value === 0 ? key.default : value;
+    };
+    for (const spelling of key.names.split(" ")) {
+      decoders[spelling] = decode;
+    }
+  }
+  return decoders;
 }
 
 /** Returns a decoder that stores the key's value in one field of the record. */

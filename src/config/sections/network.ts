@@ -1,5 +1,5 @@
-// Decodes the top-level keys for the client listener, its TLS and trusted proxies, the monitoring
-// port, and the PID and ports files.
+// Decodes the top-level keys for the client listener, its TLS and trusted proxies, and the
+// monitoring port.
 
 import { decodeMlDsaNkey } from "../../formats/ml-dsa-nkey.ts";
 import { decodePublicNkey } from "../../formats/nkey.ts";
@@ -16,7 +16,7 @@ import {
 } from "./block-keys.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
-import { booleanOf, entriesOf, itemsOf, portOf, stringOf, stringOrNull } from "./expect.ts";
+import { entriesOf, itemsOf, portOf, stringOf } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeOcspCache, refuseStapling } from "./ocsp.ts";
 import { decodeTlsWithOptionalCertificate } from "./tls.ts";
@@ -80,8 +80,6 @@ export const networkKeys: BlockKeys<Draft> = {
   port: (draft, node) => {
     draft.client = { ...draft.client, port: clientPort(portOf(node)) };
   },
-  client_advertise: field("clientAdvertise", stringOrNull),
-  proxy_protocol: field("proxyProtocol", booleanOf),
   tls: (draft, node, diagnostics) => {
     draft.tls =
       node.content.kind === "null" ? null : decodeTlsWithOptionalCertificate(node, diagnostics);
@@ -90,17 +88,13 @@ export const networkKeys: BlockKeys<Draft> = {
   ocsp_cache: (draft, node, diagnostics) => {
     draft.ocspCache = decodeOcspCache(node, diagnostics);
   },
-  allow_non_tls: field("allowsNonTls", booleanOf),
   http: monitorListen("httpPort"),
   ...aliases("http_port monitor_port", field("httpPort", portOf)),
   https: monitorListen("httpsPort"),
   https_port: field("httpsPort", portOf),
-  http_base_path: field("httpBasePath", stringOf),
   http_auth: (draft, node, diagnostics) => {
     draft.httpAuth = node.content.kind === "null" ? null : decodeHttpAuth(node, diagnostics);
   },
-  ...aliases("pidfile pid_file", field("pidFile", stringOrNull)),
-  ports_file_dir: field("portsFileDir", stringOrNull),
 };
 
 /**

@@ -1,11 +1,10 @@
-// Decodes the top level of the configuration: it reads the keys for the server's identity and its
-// log, dispatches the other keys to their decoders, and rejects unknown and unsupported keys.
+// Decodes the top level of the configuration: it reads the keys for the log, dispatches the other
+// keys to their decoders, and rejects unknown and unsupported keys.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { goQuote } from "../../formats/go-quote.ts";
-import { mlDsaAlgorithms } from "../../formats/ml-dsa-nkey.ts";
 import { parseSyslogAddress, syslogForm } from "../../formats/syslog-address.ts";
 import type { LogOptions } from "../options/options.ts";
+import { serverKeys } from "../options/server-options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { readAccounts } from "./accounts.ts";
 import { readAuthorization } from "./authorization.ts";
@@ -13,7 +12,7 @@ import {
   aliases,
   type BlockKey,
   type BlockKeys,
-  field,
+  decodersOf,
   type LongBlockKeys,
   readLongBlock,
   section,
@@ -21,26 +20,18 @@ import {
 import { readCluster } from "./cluster.ts";
 import { type Diagnostics, WrongType } from "./diagnostics.ts";
 import { type Draft, newDraft } from "./draft.ts";
-import {
-  booleanOf,
-  choiceOf,
-  entriesOf,
-  integerOf,
-  stringOf,
-  stringOrNull,
-  stringsOf,
-  textsOf,
-} from "./expect.ts";
+import { booleanOf, choiceOf, integerOf, stringOrNull } from "./expect.ts";
 import { readGateway } from "./gateway.ts";
 import { readHttpGateway } from "./http-gateway.ts";
 import { readJetStream, readStoreDir } from "./jetstream.ts";
 import { readLeafnodes } from "./leafnodes.ts";
-import { limitKeys } from "./limits.ts";
 import { decodeMappings } from "./mappings.ts";
 import { readMqtt } from "./mqtt.ts";
 import { networkKeys, readProxies } from "./network.ts";
 import { decodeOidc } from "./oidc.ts";
 import { operatorModeKeys } from "./operator-mode.ts";
+import { decodeServerRateLimit } from "./rate-limit.ts";
+import { noProfiler } from "./unsupported.ts";
 import { readWebsocket } from "./websocket.ts";
 import { wrongValue } from "./wrong-value.ts";
 
@@ -74,18 +65,17 @@ const loggingKeys: BlockKeys<Draft> = {
 const readers: BlockKeys<Draft> = {
   ...networkKeys,
   ...loggingKeys,
-  ...limitKeys,
-  server_name: readServerName,
-  server_tags: readTags,
-  server_metadata: readMetadata,
-  feature_flags: readFeatureFlags,
+  ...decodersOf(serverKeys),
+  rate_limit: section("rateLimits", decodeServerRateLimit),
+  ...aliases("prof_port prof_block_rate", (_draft, node, diagnostics) => {
+    if (integerOf(node) !== 0) {
+      diagnostics.noEffect(node, noProfiler);
+    }
+  }),
   ...aliases("mappings maps", (draft, node, diagnostics) => {
     draft.mappings = [...draft.mappings, ...decodeMappings(node, diagnostics)];
   }),
   proxies: readProxies,
-  no_auth_user: field("noAuthUser", stringOrNull),
-  ...aliases("system_account system", field("systemAccount", stringOrNull)),
-  ...aliases("no_system_account no_system no_sys_acc", field("noSystemAccount", booleanOf)),
   ...operatorModeKeys,
   oidc: section("oidc", decodeOidc),
   ...aliases("websocket ws", readWebsocket),
@@ -94,7 +84,6 @@ const readers: BlockKeys<Draft> = {
   cluster: readCluster,
   gateway: readGateway,
   ...aliases("leafnodes leaf", readLeafnodes),
-  default_js_domain: section("defaultJetStreamDomains", textsOf),
   jetstream: readJetStream,
   ...aliases("store_dir storedir", readStoreDir),
 };
@@ -103,7 +92,6 @@ const keys: LongBlockKeys<Draft> = {
   ...readers,
   accounts: readAccounts,
   authorization: readAuthorization,
-  allowed_algorithms: readAlgorithms,
 };
 
 export const topLevelKeys: readonly string[] = Object.keys(keys);
@@ -127,48 +115,4 @@ function addressOf(node: ConfigNode): string | null {
     throw new WrongType(node, wrongValue(node, syslogForm));
   }
   return text;
-}
-
-function readServerName(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const name = stringOf(node);
-  if (name.includes(" ")) {
-    diagnostics.error(node, "server name cannot contain spaces");
-    return;
-  }
-  draft.serverName = name === "" ? null : name;
-}
-
-/** Tags are converted to lower case and deduplicated. */
-function readTags(draft: Draft, node: ConfigNode): void {
-  const tags = stringsOf(node).map((tag) => tag.trim().toLowerCase());
-  draft.serverTags = [...new Set([...draft.serverTags, ...tags.filter((tag) => tag !== "")])];
-}
-
-function readMetadata(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  draft.serverMetadata = { ...draft.serverMetadata, ...textsOf(node, diagnostics) };
-}
-
-function readFeatureFlags(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const flags = entriesOf(node, "a block of boolean flags").map((value) => [
-    value.key,
-    diagnostics.guard(() => booleanOf(value)),
-  ]);
-  draft.featureFlags = { ...draft.featureFlags, ...Object.fromEntries(flags) };
-}
-
-/**
- * `ed25519`, the name in JWTs of version 1, implies `ed25519-nkey`. Only those two names ignore
- * case.
- */
-function readAlgorithms(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  const names = stringsOf(node).map((name) => (/^ed25519/i.test(name) ? name.toLowerCase() : name));
-  const known = ["ed25519", "ed25519-nkey", ...mlDsaAlgorithms];
-  const unknown = names.find((name) => !known.includes(name));
-  if (unknown !== undefined) {
-    diagnostics.error(node, `unsupported algorithm ${goQuote(unknown)} in allowed_algorithms`);
-  } else if (names.length === 0) {
-    diagnostics.error(node, "allowed_algorithms must not be empty");
-  }
-  const allowed = names.includes("ed25519") ? [...names, "ed25519-nkey"] : names;
-  draft.allowedAlgorithms = known.filter((name) => allowed.includes(name));
 }

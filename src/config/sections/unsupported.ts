@@ -3,6 +3,8 @@
 
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 
+export const noProfiler = "the Go profiler exists only in nats-server";
+
 const offWord = /^(?:|disabled?)$/i;
 const switchName = /^enabled?$/i;
 

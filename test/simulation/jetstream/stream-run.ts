@@ -2,11 +2,8 @@
 // server restarts, is killed, loses power and has disk faults. All responses are checked against
 // the ledger, and the first violation ends the run.
 
-import {
-  defaultOptions,
-  type JetStreamOptions,
-  type Options,
-} from "../../../src/config/options/options.ts";
+import type { JetStreamOptions } from "../../../src/config/options/jetstream-options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { isStatus, type SimulatedClient } from "../host/simulated-client.ts";
 import { diskBytes, type SimulatedMachine, Simulation } from "../host/simulation.ts";

@@ -1,7 +1,7 @@
 // Runs the doctor command on the store directory of a tiered stream.
 
 import { expect, test } from "bun:test";
-import { defaultJetStreamOptions } from "../../../src/config/options/options.ts";
+import { defaultJetStreamOptions } from "../../../src/config/options/jetstream-options.ts";
 import { examineStore } from "../../../src/doctor/store-examination.ts";
 import { filesOf } from "../streams/support/stored-files.ts";
 import { TierWorld } from "./tier-world.ts";

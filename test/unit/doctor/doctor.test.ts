@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { defaultJetStreamOptions } from "../../../src/config/options/options.ts";
+import { defaultJetStreamOptions } from "../../../src/config/options/jetstream-options.ts";
 import { examineServer } from "../../../src/doctor/server-examination.ts";
 import { examineStore } from "../../../src/doctor/store-examination.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";

@@ -2,7 +2,7 @@
 // that they do not know.
 
 import { describe, expect, test } from "bun:test";
-import type { JetStreamOptions } from "../../../../src/config/options/options.ts";
+import type { JetStreamOptions } from "../../../../src/config/options/jetstream-options.ts";
 import { untilHealthy } from "../support/server-health.ts";
 import { publish, succeeded } from "../support/stored-files.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";

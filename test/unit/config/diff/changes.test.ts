@@ -115,7 +115,7 @@ describe("changes between two configurations", () => {
   test("have a kind that says how to apply them", () => {
     expect(kindsOf("debug: false", "debug: true, max_payload: 5, ping_max: 1")).toEqual([
       "log",
-      "ping-max",
+      "setting",
       "max-payload",
     ]);
   });
