@@ -1,12 +1,14 @@
 // Declares the engine's settings, with all automatic values of the configuration already resolved.
 
-import type { GuaranteeRule } from "../formats/stream-guarantee.ts";
+import type { JetStreamOptions } from "../config/options/jetstream-options.ts";
 import type { StreamSettings } from "./stream/stream-deps.ts";
 
 /** The JetStream API level of the nats-server version that this server advertises. */
 export const apiLevel = 5;
 
 export interface EngineSettings {
+  /** The jetstream block as it was decoded, for the keys that have no field below. */
+  readonly options: JetStreamOptions;
   /** The most bytes in the memory streams of all accounts. */
   readonly maxMemory: number;
   /** The most bytes in the file streams of all accounts. */
@@ -30,11 +32,6 @@ export interface EngineSettings {
    */
   readonly defaultMaxConsumers: number;
   readonly duplicateWindowNanos: bigint;
-  /**
-   * Whether info replies repeat the status of Midge's extensions in the configuration's metadata.
-   */
-  readonly hasStatusInMetadata: boolean;
-  readonly requiredGuarantees: readonly GuaranteeRule[];
   /** Whether unreplicated file streams sync a message before they acknowledge it. */
   readonly syncsEveryWrite: boolean;
   readonly stream: StreamSettings;

@@ -117,7 +117,7 @@ export function unmetRequirement(
   const { name } = config;
   const definitionOf = (guarantee: string): Definition<StreamTest> =>
     required(ofStreams.get(guarantee), "the definition of a guarantee");
-  const unmet = settings.requiredGuarantees
+  const unmet = settings.options.requiredGuarantees
     .filter((rule) => (rule.account ?? account) === account)
     .filter(({ streams }) => streams.some((pattern) => matches(pattern, name)))
     .flatMap(({ guarantees }) => guarantees)

@@ -170,6 +170,7 @@ export const layers: readonly Layer[] = [
       "protocol",
       "storage",
       "replication",
+      "config",
       "accounts",
       "broker",
     ],

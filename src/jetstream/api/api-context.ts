@@ -47,12 +47,7 @@ export interface ApiContext {
   readonly apiLevel: number;
   readonly settings: Pick<
     EngineSettings,
-    | "domain"
-    | "defaultDomains"
-    | "isStrict"
-    | "requestQueueLimit"
-    | "infoQueueLimit"
-    | "hasStatusInMetadata"
+    "domain" | "defaultDomains" | "isStrict" | "requestQueueLimit" | "infoQueueLimit" | "options"
   >;
   readonly clock: Clock;
   readonly timers: Timers;

@@ -60,7 +60,7 @@ export function consumerInfoJson(
   const config = withStreamReplicas(consumer.config, access.config);
   const replicas = replicasOf(access, config);
   const { keyOrder, deadLetters } = status;
-  const repeated = context.settings.hasStatusInMetadata ? status : null;
+  const repeated = context.settings.options.hasStatusInMetadata ? status : null;
   const shown = isList
     ? config.metadata
     : withDeadLetterStatus(reportedMetadata(config.metadata, context), repeated?.deadLetters);

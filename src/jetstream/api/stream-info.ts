@@ -67,7 +67,7 @@ export function streamInfoJson(
   const tier = form === "info" ? tieredStorageJson(access) : undefined;
   const metadata = (): Metadata => ({
     ...reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context),
-    ...(tier && context.settings.hasStatusInMetadata && tierStatusMetadata(tier)),
+    ...(tier && context.settings.options.hasStatusInMetadata && tierStatusMetadata(tier)),
   });
   return {
     config:

@@ -5,6 +5,7 @@ import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../src/broker/message.ts";
 import { Router } from "../../../src/broker/router.ts";
+import { defaultJetStreamOptions } from "../../../src/config/options/jetstream-options.ts";
 import type { ApiConsumer, ConsumerAction } from "../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../src/jetstream/api-error.ts";
 import type { AccountAssets } from "../../../src/jetstream/assets/account-assets.ts";
@@ -30,6 +31,7 @@ import { plainConfig } from "./stream/stream-rig.ts";
 const gigabyte = 2 ** 30;
 
 export const plainSettings: EngineSettings = {
+  options: defaultJetStreamOptions,
   maxMemory: gigabyte,
   maxStore: gigabyte,
   domain: "",
@@ -41,8 +43,6 @@ export const plainSettings: EngineSettings = {
   maxRequestBatch: 0,
   defaultMaxConsumers: 0,
   duplicateWindowNanos: 0n,
-  hasStatusInMetadata: true,
-  requiredGuarantees: [],
   syncsEveryWrite: true,
   stream: defaultStreamSettings,
 };

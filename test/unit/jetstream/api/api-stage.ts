@@ -4,6 +4,7 @@
 import { RecentRejections } from "../../../../src/base/recent-rejections.ts";
 import { Scheduler } from "../../../../src/base/scheduler.ts";
 import { SequenceSet } from "../../../../src/base/sequence-set.ts";
+import { defaultJetStreamOptions } from "../../../../src/config/options/jetstream-options.ts";
 import {
   type AccountBytes,
   type AccountUsage,
@@ -16,6 +17,7 @@ import {
   type OnApiDone,
   type OnStream,
 } from "../../../../src/jetstream/api/api-context.ts";
+import type { Writable } from "../../../../src/config/sections/block-keys.ts";
 import { ApiRouter } from "../../../../src/jetstream/api/api-router.ts";
 import { ApiWatch } from "../../../../src/jetstream/api/api-watch.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
@@ -322,10 +324,10 @@ export class Stage {
   /** The API counters of the whole server. */
   readonly counts: ApiCounts = new ApiCounts();
   readonly router: ApiRouter;
-  settings = {
+  settings: Writable<ApiContext["settings"]> = {
     isStrict: true,
     domain: "",
-    hasStatusInMetadata: true,
+    options: defaultJetStreamOptions,
     requestQueueLimit: 10,
     infoQueueLimit: 10,
   };
