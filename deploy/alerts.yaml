@@ -1,5 +1,6 @@
 # Prometheus alert rules for Midge. They use the results of the checks that `midge doctor` and the dashboard show, so either of
-# those names the affected streams and consumers. Test changes with `bun test/compare/promtool.ts`.
+# those names the affected streams and consumers. The table in src/monitor/diagnosis/checks.ts names each check's rule.
+# Test changes with `bun run test test/architecture/checks.test.ts` and `bun test/compare/promtool.ts`.
 groups:
   - name: midge
     rules:

@@ -5,6 +5,8 @@
 import { resolve } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
+import { checkNames } from "../../src/monitor/diagnosis/checks.ts";
+import { alertedSeverities, declaredAlerts } from "../support/alert-selectors.ts";
 import { ServerMesh } from "../support/server-mesh.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
@@ -156,32 +158,13 @@ function testCase(
 /** Returns the test file as JSON, which is valid YAML. */
 export async function alertRuleTest(): Promise<string> {
   const { healthy, near, missed, failed } = await realSamples();
-  const withFinding = (check: string, severity = ""): Samples =>
+  const withFinding = (check: string, severity: string): Samples =>
     new Map(
       Array.from(healthy, ([series, value]) => [
         series,
         series.includes(`check="${check}",severity="${severity}`) ? 1 : value,
       ]),
     );
-  const alertOfCheck = {
-    missing_link: "MidgeMissingLink",
-    replica_damaged: "MidgeReplicaDamaged",
-    replica_lagging: "MidgeReplicaBehind",
-    replica_down: "MidgeReplicaBehind",
-    consumer_idle: "MidgeConsumerStuck",
-    consumer_offline: "MidgeConsumerStuck",
-    keys_blocked: "MidgeConsumerStuck",
-    reload_failed: "MidgeReloadFailed",
-    retries_block_consumer: "MidgeConsumerBlockedByRetries",
-    replicas_share_host: "MidgeReplicasShareHost",
-    certificate: "MidgeCertificateExpiring",
-    health: "MidgeUnhealthy",
-    hub_disconnected: "MidgeHubDisconnected",
-    file_descriptors: "MidgeLimitReached",
-    access_denied: "MidgeClientsRejected",
-    storage_limit: "MidgeOtherFinding",
-    memory_limit: "MidgeOtherFinding",
-  };
   const tests = [
     testCase("healthy", healthy, 15, []),
     testCase("failed", failed, 15, [
@@ -195,19 +178,24 @@ export async function alertRuleTest(): Promise<string> {
     testCase("a missed message", missed, 1, ["MidgeConsumerMissedMessages"]),
     testCase("a missed message, later", missed, 15, ["MidgeConsumerMissedMessages"]),
     testCase("not scraped", new Map([['up{job="midge"}', 0]]), 15, ["MidgeScrapeFailing"]),
-    testCase("saturated", withFinding("server_saturated", "warning"), 15, ["MidgeServerSaturated"]),
     ...changingCauses,
-    testCase("redeliveries", withFinding("consumer_redelivering"), 15, []),
     testCase("a full account", withFinding("publishes_rejected", "error"), 1, [
       "MidgeLimitReached",
     ]),
     testCase("one large message", withFinding("publishes_rejected", "warning"), 2, []),
-    testCase("large messages", withFinding("publishes_rejected", "warning"), 15, [
-      "MidgeClientsRejected",
-    ]),
-    ...Object.entries(alertOfCheck).map(([check, alert]) =>
-      testCase(check, withFinding(check), 15, [alert]),
-    ),
+    // The alert of `server_down` reads another metric, and the case "failed" covers it.
+    ...checkNames
+      .filter((check) => check !== "server_down")
+      .flatMap((check) =>
+        alertedSeverities.map((severity) =>
+          testCase(
+            `${check} ${severity}`,
+            withFinding(check, severity),
+            15,
+            declaredAlerts(check, severity),
+          ),
+        ),
+      ),
   ];
   return JSON.stringify({ rule_files: [rulesFile], evaluation_interval: "1m", tests }, null, 1);
 }

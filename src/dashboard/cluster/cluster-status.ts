@@ -3,15 +3,11 @@
 
 import { plural } from "../../base/plural.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { checkNames, checks } from "../../monitor/diagnosis/checks.ts";
 import { partition, serverDown } from "../../monitor/diagnosis/cluster-checks.ts";
 import type { RosterEntry } from "../../monitor/diagnosis/cluster-roster.ts";
-import {
-  checkNames,
-  type Finding,
-  readFindings,
-  severities,
-} from "../../monitor/diagnosis/diagnostic.ts";
-import { accountOf, accountRules } from "../../monitor/diagnosis/finding-accounts.ts";
+import { type Finding, readFindings, severities } from "../../monitor/diagnosis/diagnostic.ts";
+import { accountOf } from "../../monitor/diagnosis/finding-accounts.ts";
 import { inside, objectsIn } from "../../monitor/diagnosis/page-fields.ts";
 import { noReport, type Reply } from "./cluster-queries.ts";
 
@@ -230,7 +226,9 @@ function* mergedFindings(
  * it has omitted some, they may be this account's.
  */
 function* uncheckedFor(account: string, server: string, report: Fields): Iterable<Finding> {
-  const hasOmitted = [...omissions([report])].some(({ check }) => accountRules[check] !== "server");
+  const hasOmitted = [...omissions([report])].some(
+    ({ check }) => checks[check].account !== "server",
+  );
   if (hasOmitted) {
     yield {
       check: "server_unchecked",

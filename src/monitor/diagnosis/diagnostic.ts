@@ -1,6 +1,7 @@
 // Defines the diagnostics that the doctor command, the dashboard and the metrics report.
 
 import type { Fields } from "../../formats/json-fields.ts";
+import { type CheckName, checkNames } from "./checks.ts";
 import { objectsIn } from "./page-fields.ts";
 
 export interface Diagnostic {
@@ -12,77 +13,6 @@ export interface Diagnostic {
   /** "" if there is no advice. */
   readonly advice: string;
 }
-
-/**
- * The names of the checks of a running server. They are label values in /metrics, so they must not
- * change.
- */
-export const checkNames = [
-  "server_down",
-  "server_unchecked",
-  "mixed_versions",
-  "missing_link",
-  "health",
-  "certificate",
-  "certificate_usage",
-  "connection_limit",
-  "slow_consumers",
-  "publishers_paced",
-  "no_authentication",
-  "storage_limit",
-  "memory_limit",
-  "stream_no_quorum",
-  "stream_limit",
-  "stream_origin",
-  "metadata_ignored",
-  "tier_unavailable",
-  "tier_limit",
-  "tier_lagging",
-  "tier_damaged",
-  "tier_ignored",
-  "tier_forked",
-  "replica_down",
-  "replica_lagging",
-  "replica_damaged",
-  "replica_diverged",
-  "consumer_offline",
-  "consumer_stalled",
-  "consumer_redelivering",
-  "consumer_idle",
-  "consumer_missed",
-  "consumer_near_limit",
-  "dead_letters_waiting",
-  "keys_blocked",
-  "key_stuck",
-  "key_order_limit",
-  "mqtt_drops",
-  "hub_disconnected",
-  "file_descriptors",
-  "connections_rejected",
-  "subscriptions_rejected",
-  "publishes_rejected",
-  "requests_rejected",
-  "access_denied",
-  "clients_throttled",
-  "oidc_keys",
-  "account_jwt",
-  "jetstream_stopped",
-  "meta_no_quorum",
-  "duplicate_peer",
-  "wrong_store",
-  "name_lookup",
-  "clock_skew",
-  "disk_space",
-  "disk_slow",
-  "set_aside",
-  "definitions_pending",
-  "server_saturated",
-  "reload_failed",
-  "retries_block_consumer",
-  "replicas_share_host",
-] as const;
-
-export type CheckName = (typeof checkNames)[number];
 
 /** A diagnostic about a running server. */
 export interface Finding extends Diagnostic {

@@ -9,7 +9,8 @@ import {
   type StreamCatalog,
   tierConfigOf,
 } from "../../jetstream/public/status.ts";
-import { type CheckName, type Finding, nearLimit } from "./diagnostic.ts";
+import type { CheckName } from "./checks.ts";
+import { type Finding, nearLimit } from "./diagnostic.ts";
 
 /**
  * A mistyped password is not a problem of the server. A misconfigured client retries, and soon

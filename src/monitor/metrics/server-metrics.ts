@@ -3,7 +3,7 @@
 
 import { bigNanosPerMilli, millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
-import { checkNames } from "../diagnosis/diagnostic.ts";
+import { checkNames } from "../diagnosis/checks.ts";
 import type { LocalDiagnosis } from "../diagnosis/local-diagnosis.ts";
 import { type HealthzOptions, healthz, plainHealthz } from "../pages/healthz.ts";
 import { statsBody } from "../pages/subsz.ts";

@@ -3,42 +3,15 @@
 // that resembles it.
 
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { examineServer } from "../../../src/doctor/server-examination.ts";
-import { checkNames, type Finding } from "../../../src/monitor/diagnosis/diagnostic.ts";
+import type { Finding } from "../../../src/monitor/diagnosis/diagnostic.ts";
 import type { HttpClient } from "../../../src/ports/http-client.ts";
-import { root } from "../../architecture/source-files.ts";
+import { alertsFor } from "../../support/alert-selectors.ts";
 import { TestIssuer } from "../../support/oidc-issuer.ts";
 import { field, packet, twoBytes } from "../../support/raw-mqtt.ts";
 import { connect, dial, login, pub, type Step } from "../../unit/config/key-effects/probe.ts";
 import { hello } from "../mqtt/mqtt-world.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
-
-const read = (path: string): string => readFileSync(join(root, path), "utf8");
-
-const { groups } = Bun.YAML.parse(read("deploy/alerts.yaml")) as {
-  groups: { rules: { alert: string; expr: string }[] }[];
-};
-
-/**
- * The alerts whose label matchers select this series. test/compare/promtool.ts tests the rest of
- * each rule.
- */
-function alertsFor(labels: Readonly<Record<string, string>>): readonly string[] {
-  const selects = ({ expr }: { expr: string }): boolean => {
-    const [, selector] = /midge_diagnostics\{(.*?)\}/.exec(expr) ?? [];
-    const matchers = [...(selector ?? "").matchAll(/(\w+)(=~|!~|=)"(.*?)"/g)];
-    return (
-      selector !== undefined &&
-      matchers.every(
-        ([, name = "", operator, pattern]) =>
-          new RegExp(`^(?:${pattern})$`).test(labels[name] ?? "") !== (operator === "!~"),
-      )
-    );
-  };
-  return groups.flatMap(({ rules }) => rules.filter(selects).map(({ alert }) => alert));
-}
 
 class World extends ConfiguredServers {
   /** Opens a connection as user "a", and follows the steps. */
@@ -605,9 +578,4 @@ describe("the note about missing authentication", () => {
     expect(await open(world)).toEqual([]);
     expect(service.received).not.toContain("MSG ");
   });
-});
-
-test("the manual describes every check", () => {
-  const manual = read("docs/monitoring.md");
-  expect(checkNames.filter((check) => !manual.includes(`\`${check}\``))).toEqual([]);
 });

@@ -4,8 +4,7 @@ import { expect, test } from "bun:test";
 import { FindingLists } from "../../../src/dashboard/cluster/finding-lists.ts";
 import { Fields } from "../../../src/formats/json-fields.ts";
 import { replicaDiverged } from "../../../src/monitor/diagnosis/cluster-checks.ts";
-import { checkNames } from "../../../src/monitor/diagnosis/diagnostic.ts";
-import { accountOf, accountRules } from "../../../src/monitor/diagnosis/finding-accounts.ts";
+import { accountOf } from "../../../src/monitor/diagnosis/finding-accounts.ts";
 import { checkClientRejections } from "../../../src/monitor/diagnosis/rejection-checks.ts";
 import {
   checkHealth,
@@ -13,10 +12,6 @@ import {
   unloadableAccount,
 } from "../../../src/monitor/diagnosis/server-checks.ts";
 import { leaderless } from "../../../src/monitor/diagnosis/stream-checks.ts";
-
-test("every check has an account rule", () => {
-  expect(Object.keys(accountRules).sort()).toEqual([...checkNames].sort());
-});
 
 test("a finding about a server has no account, even if it names one", () => {
   expect(accountOf({ ...leaderless({ account: "A", name: "S" }), check: "disk_slow" })).toBe("");
