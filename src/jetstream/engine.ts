@@ -11,6 +11,7 @@ import type { ClientInfo } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Random } from "../ports/random.ts";
 import { type ApiConsumer, type ApiContext, ApiCounts, type ApiStream } from "./api/api-context.ts";
+import { ApiExecutor } from "./api/api-executor.ts";
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
 import { bucketProblem } from "./api/bucket-checks.ts";
@@ -107,6 +108,7 @@ export class Engine {
     new Map();
   readonly #systemAdvisories: Advisories;
   readonly #router: ApiRouter;
+  readonly #executor: ApiExecutor;
   readonly #cluster: EngineCluster | null;
   readonly #journalTimes: HistogramView | null;
   readonly #recovered: PromiseWithResolvers<void> = Promise.withResolvers();
@@ -157,15 +159,16 @@ export class Engine {
         systemClient,
         systemAdvisories: this.#systemAdvisories,
         context: () => this.context,
-        execute: (request, execution) => this.#router.execute(request, execution),
+        execute: (request, execution) => this.#executor.execute(request, execution),
         wantTurnEnd: wake,
         checkSpace: (reason) => this.checkSpace(reason),
         account: (name) => (this.#isRecovered ? this.#accountOrFetch(name) : null),
         accounts: () => this.#accounts.values(),
-        waiting: () => this.#router.waiting,
+        waiting: () => this.#executor.waiting,
       });
     this.context = this.#apiContext();
-    this.#router = new ApiRouter(this.context, this.#cluster?.dispatch);
+    this.#executor = new ApiExecutor(this.context, this.#cluster !== null);
+    this.#router = new ApiRouter(this.context, this.#executor, this.#cluster?.dispatch);
     this.#turnHook = turnEnd.beforeFlush(
       (isEnd) => this.#beforeFlush(isEnd),
       () => this.#cluster?.outputFlushed(),

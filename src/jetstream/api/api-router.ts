@@ -1,34 +1,27 @@
 // Accepts the API requests of all accounts, has each one dispatched to the server that executes it,
-// and sends the reply. On the executing server it queues requests, so that a flood neither starves
-// messages nor grows without limit.
+// and sends the reply.
 
 import { apiRoutingLabel } from "../../base/load-cause.ts";
 import { textAt } from "../../base/text.ts";
-import { nanosPerMilli } from "../../base/time-units.ts";
 import {
   type ClientInfo,
   readClientInfo,
   requestInfoHeader,
 } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
-import { omitEmpty } from "../../formats/go-json.ts";
-import { goDuration } from "../../formats/go-time.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Log } from "../../ports/log.ts";
 import { headerBlock, headerValue } from "../../protocol/headers.ts";
 import { apiErrors } from "../api-error.ts";
 import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.ts";
 import { ApiCall, auditSubject } from "./api-call.ts";
 import type { ApiAccount, ApiContext } from "./api-context.ts";
-import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes.ts";
+import type { ApiExecutor } from "./api-executor.ts";
+import { type Route, routeOf, unknownRequest } from "./api-routes.ts";
 import { domainSubjects, ownSubjects } from "./api-subjects.ts";
 import { DelayedReplies } from "./delayed-replies.ts";
 import { forwardBuckets, forwardPulls } from "./domain-subjects.ts";
-import { requestCause } from "./request-cause.ts";
 import type {
   ApiOperation,
   DispatchResult,
-  Execution,
   ExecutionResult,
   Reply,
   RequestDispatch,
@@ -45,9 +38,6 @@ const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const ownPatterns: readonly string[] = ownSubjects.map((subject) => apiPrefix + subject);
 const systemPatterns: readonly string[] = systemSubjects.map((subject) => apiPrefix + subject);
 
-const limitAdvisorySubject = "$JS.EVENT.ADVISORY.API.LIMIT_REACHED";
-const limitAdvisoryType = "io.nats.jetstream.advisory.v1.api_limit_reached";
-
 type ApiRequest = RoutedRequest<ApiOperation>;
 
 /**
@@ -55,16 +45,6 @@ type ApiRequest = RoutedRequest<ApiOperation>;
  * or the queue group's.
  */
 type Delivery = "only" | "broadcast" | "queue";
-
-interface Waiting {
-  readonly serve: () => void;
-  readonly call: ApiCall;
-}
-
-/** Requests are logged from this duration on. Clients usually time out after five seconds. */
-const slowMillis = 1000;
-/** The minimum interval between log lines. Slow requests in between are only counted. */
-const quietMillis = 1000;
 
 /**
  * The cache of request info headers is emptied at this size, and leaves out longer header blocks.
@@ -74,30 +54,19 @@ const maxCachedHeaderBytes = 2048;
 
 export class ApiRouter {
   readonly #context: ApiContext;
-  readonly #routes: Map<string, readonly Route[]> = new Map();
+  readonly #executor: ApiExecutor;
   readonly #open: Map<ApiAccount, readonly Disposable[]> = new Map();
-  /** Requests that exceed a turn's budget wait for the next turn, after all clients' messages. */
-  readonly #waiting: Waiting[] = [];
-  readonly #waitingInfos: Waiting[] = [];
   /** The clients of recent relayed requests, by header block. */
   readonly #clients: Map<string, ClientInfo | null> = new Map();
-  readonly #slow: SlowRequests;
   readonly #delayed: DelayedReplies;
   /** Null on a standalone server. */
   readonly #dispatch: RequestDispatch | null;
-  /** Requests that wait for their account to be fetched or recovered. */
-  #awaitingAccount = 0;
-  #isRefusingForRecovery = false;
 
-  constructor(context: ApiContext, dispatch: RequestDispatch | null = null) {
+  constructor(context: ApiContext, executor: ApiExecutor, dispatch: RequestDispatch | null = null) {
     this.#context = context;
     this.#dispatch = dispatch;
-    this.#slow = new SlowRequests(context.clock, context.log);
+    this.#executor = executor;
     this.#delayed = new DelayedReplies(context);
-    for (const route of routes) {
-      const [first = ""] = route.patternTokens;
-      this.#routes.set(first, [...(this.#routes.get(first) ?? []), route]);
-    }
   }
 
   /** Subscribes to an account's API requests, including those under the domain prefix. */
@@ -154,8 +123,6 @@ export class ApiRouter {
     this.#open.delete(account);
   }
 
-  // --- on the server that accepts a request
-
   #accept(account: ApiAccount, message: PassingMessage, skipped: number, delivery: Delivery): void {
     const { watch, requester } = this.#context;
     const { subject, reply } = message;
@@ -166,7 +133,7 @@ export class ApiRouter {
     // A request that came through a service import is for the account that exports the service.
     const name = relayed === null ? account.name : String(relayed.svc ?? relayed.acc);
     const tokens = subject.split(".").slice(skipped);
-    const route = this.#routeOf(account.isSystem && name === account.name, tokens);
+    const route = routeOf(account.isSystem && name === account.name, tokens);
     if (route === unknownRequest || !this.#isAcceptedHere(route, relayed, delivery)) {
       return;
     }
@@ -206,7 +173,11 @@ export class ApiRouter {
       }
     };
     if (this.#dispatch === null || scope === "each") {
-      this.execute(request, { isCurrent: () => true, finish, onAbandoned: () => undefined });
+      this.#executor.execute(request, {
+        isCurrent: () => true,
+        finish,
+        onAbandoned: () => undefined,
+      });
     } else {
       this.#dispatch.send(request, (result) => this.#conclude(request, route, result, finish));
     }
@@ -266,7 +237,7 @@ export class ApiRouter {
     }
     // Watchers are shown a request only by the server that executes it.
     const operation = { ...request.operation, isRelayed: true };
-    this.#withAccount(request.account, (account) => {
+    this.#executor.withAccount(request.account, (account) => {
       const call = new ApiCall(this.#context, account, route, operation, finish);
       if (result.kind === "offline") {
         refuseOffline(call, route);
@@ -292,144 +263,6 @@ export class ApiRouter {
       this.#delayed.delay({ type, json: reply.json, account, clientServer }, () => finish(reply));
     }
   }
-
-  // --- on the server that executes it
-
-  execute(
-    { account: name, stream, operation, isReadOnly }: ApiRequest,
-    execution: Execution,
-  ): void {
-    const { serverId, timers } = this.#context;
-    const sender = timers.scheduler.load.current.client;
-    this.#withAccount(
-      name,
-      (account) => {
-        const tokens = operation.subject.split(".").slice(operation.skipped);
-        const route =
-          account.name === name ? this.#routeOf(account.isSystem, tokens) : foreignRequest;
-        const call = new ApiCall(this.#context, account, route, operation, (result) =>
-          execution.finish(result),
-        );
-        call.cause = requestCause(
-          {
-            serverId,
-            account,
-            kind: route.kind,
-            stream: route.isSystem === undefined && route !== foreignRequest ? stream : "",
-            relayedFor: operation.isRelayed || this.#dispatch !== null ? operation.client : null,
-          },
-          sender,
-        );
-        call.isRepeatable = isReadOnly;
-        call.isSuperseded = (): boolean => !execution.isCurrent();
-        call.shouldYield = (): boolean =>
-          operation.purged !== undefined && execution.isAwaited?.() === true;
-        let hasBegun = false;
-        execution.onAbandoned = (): void =>
-          hasBegun ? call.refuse(apiErrors.clusterNotAvail) : call.decline();
-        const serve = this.#slow.watch(call, () => {
-          // Leadership may have moved while the request was queued.
-          hasBegun = !call.isEnded && execution.isCurrent();
-          if (hasBegun) {
-            call.charged(() => route.serve(call));
-          } else {
-            call.decline();
-          }
-        });
-        if (!this.#context.work.isSpent && !this.#hasBacklog) {
-          serve();
-        } else {
-          this.#enqueue({ serve, call }, route.isInfo === true);
-        }
-      },
-      () => execution.finish({ kind: "retry" }),
-    );
-  }
-
-  /**
-   * Fetches the account if necessary, and waits for its recovery. If the account does not exist,
-   * the system account is used instead.
-   */
-  #withAccount(
-    name: string,
-    use: (account: ApiAccount) => void,
-    onClosed?: () => void,
-    mayFetch = true,
-  ): void {
-    const { fetchAccount, settings, systemAccount } = this.#context;
-    const own = this.#context.account(name);
-    const mayWait = this.#awaitingAccount < settings.requestQueueLimit;
-    const awaited = own === null ? mayWait && mayFetch && fetchAccount?.(name) : own.recovery;
-    if (awaited && mayWait) {
-      this.#awaitingAccount++;
-      void awaited.then(() => {
-        this.#awaitingAccount--;
-        this.#isRefusingForRecovery = false;
-        this.#withAccount(name, use, onClosed, false);
-      });
-      return;
-    }
-    if (awaited && !this.#isRefusingForRecovery) {
-      this.#isRefusingForRecovery = true;
-      this.#context.log.warn(
-        `JetStream API queue limit reached, dropping requests until account '${name}' is recovered`,
-      );
-    }
-    const account = own ?? this.#context.account(systemAccount);
-    if (account === null || awaited) {
-      onClosed?.();
-    } else {
-      use(account);
-    }
-  }
-
-  #routeOf(isSystem: boolean, tokens: readonly string[]): Route {
-    const found = this.#routes
-      .get(tokens[0] ?? "")
-      ?.find(({ patternTokens }) => fits(patternTokens, tokens));
-    if (isSystem) {
-      return found?.isSystem === undefined ? foreignRequest : found;
-    }
-    return found === undefined || found.isSystem === true ? unknownRequest : found;
-  }
-
-  /** Executes queued requests until the turn's budget is spent. Returns whether any remain. */
-  #serveQueued(): boolean {
-    do {
-      const next = this.#waiting.shift() ?? this.#waitingInfos.shift();
-      next?.serve();
-    } while (this.#hasBacklog && !this.#context.work.isSpent);
-    return this.#hasBacklog;
-  }
-
-  get waiting(): { readonly requests: number; readonly infos: number } {
-    return { requests: this.#waiting.length, infos: this.#waitingInfos.length };
-  }
-
-  get #hasBacklog(): boolean {
-    return this.#waiting.length + this.#waitingInfos.length > 0;
-  }
-
-  /** Drops the whole queue when it reaches its limit. */
-  #enqueue(waiting: Waiting, isInfo: boolean): void {
-    const { settings, work, log, systemAdvisories, serverName } = this.#context;
-    const queue = isInfo ? this.#waitingInfos : this.#waiting;
-    if (!this.#hasBacklog) {
-      work.add("API requests", () => this.#serveQueued());
-    }
-    queue.push(waiting);
-    const dropped = queue.length;
-    if (dropped < (isInfo ? settings.infoQueueLimit : settings.requestQueueLimit)) {
-      return;
-    }
-    for (const { call } of queue.splice(0)) {
-      call.drop();
-    }
-    const name = isInfo ? "JetStream API info queue" : "JetStream API queue";
-    log.warn(`${name} limit reached, dropping ${dropped} requests`);
-    const event = { server: serverName, domain: omitEmpty(settings.domain), dropped };
-    systemAdvisories.send(limitAdvisorySubject, limitAdvisoryType, event);
-  }
 }
 
 /** The original client of a relayed request, from its request info header; null if it has none. */
@@ -437,15 +270,6 @@ function relayedFor(message: PassingMessage): ClientInfo | null {
   const info = message.headerLength === 0 ? null : headerValue(message.headers, requestInfoHeader);
   const client = info === null ? null : readClientInfo(info);
   return client?.acc === undefined ? null : client;
-}
-
-function fits(wanted: readonly string[], tokens: readonly string[]): boolean {
-  const hasTail = wanted.at(-1) === ">";
-  const isLongEnough = hasTail ? tokens.length >= wanted.length : tokens.length === wanted.length;
-  return (
-    isLongEnough &&
-    wanted.every((token, at) => token === "*" || token === ">" || token === tokens[at])
-  );
 }
 
 /**
@@ -463,66 +287,4 @@ function refuseOffline(call: ApiCall, { type }: Route): void {
       type === "consumer_info" ? apiErrors.consumerOffline : apiErrors.streamOffline,
     );
   }
-}
-
-/**
- * Logs API requests that took long, and where the time went: in the queue, in processing, or
- * waiting for the disk or other servers. It does not affect how requests are executed.
- */
-class SlowRequests {
-  readonly #clock: Clock;
-  readonly #log: Log;
-  #loggedMillis = Number.NEGATIVE_INFINITY;
-  #suppressed = 0;
-
-  constructor(clock: Clock, log: Log) {
-    this.#clock = clock;
-    this.#log = log;
-  }
-
-  /** Returns a wrapper of `serve` that times the request. */
-  watch(call: ApiCall, serve: () => void): () => void {
-    const queued = this.#clock.monotonicMillis();
-    let begun = queued;
-    let worked: number | null = null;
-    call.onAnswered = (): void => {
-      const end = this.#clock.monotonicMillis();
-      if (end - queued >= slowMillis) {
-        const work = worked ?? end - begun;
-        this.#warn(call.subject, [begun - queued, work, end - begun - work]);
-      }
-    };
-    return (): void => {
-      begun = this.#clock.monotonicMillis();
-      serve();
-      worked = this.#clock.monotonicMillis() - begun;
-    };
-  }
-
-  #warn(subject: string, [waited, worked, later]: readonly [number, number, number]): void {
-    const now = this.#clock.monotonicMillis();
-    if (now - this.#loggedMillis < quietMillis) {
-      this.#suppressed++;
-      return;
-    }
-    const parts = [
-      `${durationText(waited)} queued behind other requests`,
-      `${durationText(worked)} processing`,
-      `${durationText(later)} waiting for disk, other servers or deferred work`,
-    ];
-    const others =
-      this.#suppressed === 0
-        ? ""
-        : `; ${this.#suppressed} more slow requests since the last report`;
-    const whole = durationText(waited + worked + later);
-    this.#log.warn(
-      `JetStream API request ${JSON.stringify(subject)} took ${whole}: ${parts.join(", ")}${others}`,
-    );
-    this.#loggedMillis = now;
-    this.#suppressed = 0;
-  }
-}
-
-function durationText(millis: number): string {
-  return goDuration(Math.round(millis) * nanosPerMilli);
 }

@@ -220,6 +220,31 @@ export const foreignRequest: Route = {
   serve: (call) => call.refuse(apiErrors.notEnabledForAccount),
 };
 
+const routesByFirstToken: ReadonlyMap<string, readonly Route[]> = Map.groupBy(
+  routes,
+  ({ patternTokens: [first = ""] }) => first,
+);
+
+/** `tokens` are those of the subject after "API". */
+export function routeOf(isSystem: boolean, tokens: readonly string[]): Route {
+  const found = routesByFirstToken
+    .get(tokens[0] ?? "")
+    ?.find(({ patternTokens }) => fits(patternTokens, tokens));
+  if (isSystem) {
+    return found?.isSystem === undefined ? foreignRequest : found;
+  }
+  return found === undefined || found.isSystem === true ? unknownRequest : found;
+}
+
+function fits(wanted: readonly string[], tokens: readonly string[]): boolean {
+  const hasTail = wanted.at(-1) === ">";
+  const isLongEnough = hasTail ? tokens.length >= wanted.length : tokens.length === wanted.length;
+  return (
+    isLongEnough &&
+    wanted.every((token, at) => token === "*" || token === ">" || token === tokens[at])
+  );
+}
+
 function ignore(call: ApiCall): void {
   call.drop();
 }

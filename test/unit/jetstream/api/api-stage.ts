@@ -18,6 +18,7 @@ import {
   type OnStream,
 } from "../../../../src/jetstream/api/api-context.ts";
 import type { Writable } from "../../../../src/config/sections/block-keys.ts";
+import { ApiExecutor } from "../../../../src/jetstream/api/api-executor.ts";
 import { ApiRouter } from "../../../../src/jetstream/api/api-router.ts";
 import { ApiWatch } from "../../../../src/jetstream/api/api-watch.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
@@ -341,7 +342,8 @@ export class Stage {
     this.system.isSystem = true;
     this.system.isEnabled = false;
     this.settings.domain = domain;
-    this.router = new ApiRouter(this.#context());
+    const context = this.#context();
+    this.router = new ApiRouter(context, new ApiExecutor(context, false));
     this.router.open(this.account);
     this.router.open(this.system);
   }
