@@ -1,6 +1,6 @@
 // LinkSession is the base of all server links: it dispatches protocol lines, enforces the
-// authentication deadline, pings the peer and closes the link. The route, gateway and leaf node
-// sessions interpret INFO and CONNECT.
+// authentication deadline and closes the link. The route, gateway and leaf node sessions interpret
+// INFO and CONNECT.
 
 import type { Account } from "../accounts/account.ts";
 import { utf8Text } from "../base/bytes.ts";
@@ -23,48 +23,18 @@ import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { redactedInput } from "../protocol/redaction.ts";
 import { type LinkInfo, linkInfoLine, readLinkInfo } from "../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
-import type { SlotCounters, SlotOptions } from "../wasm/fabric.ts";
+import type { SlotOptions } from "../wasm/fabric.ts";
 import type { AccountIndex, SlotIndex } from "../wasm/fabric-handles.ts";
 import type { LinkMessage } from "../wasm/fabric-links.ts";
 import { opKind, type PendingOp, parseError } from "../wasm/fabric-ops.ts";
-import { AwaitedPongs, type OnPong } from "./awaited-pongs.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
-import { isHeartbeatTraffic } from "./heartbeat-traffic.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
+import { LinkKeepalive, type PingTiming } from "./link-keepalive.ts";
 import { PeerLiveness } from "./peer-liveness.ts";
 
-/** The first PING measures the round-trip time. It is delayed at random by up to a fifth. */
-const firstPingMillis = 1000;
-const spreadShare = 0.2;
-/**
- * A link is probed this long after the last PING or PONG sent on it. The accepting side waits
- * longer, so normally only one side probes.
- */
-const diallerProbeMillis = 1000;
-const acceptorProbeMillis = 1250;
-/**
- * The side that only answers probes sends one too after this much output, because only a PING shows
- * its backlog.
- */
-const bulkBytes = 64 * 1024;
-/**
- * Input counts as flowing for this long after its last byte, which covers a few retransmissions.
- */
-const maxInputGapMillis = 3000;
-/**
- * A link that this server has suspended keeps probing for this long. After that, the peer's write
- * deadline can end a circular wait.
- */
-const maxSuspendedProbingMillis = 5000;
-/** A burst has ended when no input has arrived for this long. */
-const burstGapMillis = 250;
-/** A burst postpones a probe by at most this long, because only a PING shows a link's backlog. */
-const maxProbeDelayMillis = 5000;
 /** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
 
-const pingLine: Uint8Array = new TextEncoder().encode("PING\r\n");
-const pongLine: Uint8Array = new TextEncoder().encode("PONG\r\n");
 const moveLine: Uint8Array = new TextEncoder().encode("MOVE\r\n");
 const syncLine: Uint8Array = new TextEncoder().encode("SYNC\r\n");
 const syncedLine: Uint8Array = new TextEncoder().encode("SYNCED\r\n");
@@ -77,17 +47,9 @@ export interface LinkDeps extends Pick<Host, "clock" | "random"> {
   readonly log: Log;
 }
 
-export interface LinkTiming {
+export interface LinkTiming extends PingTiming {
   /** The time that the peer has to identify itself. */
   readonly authTimeoutMillis: number;
-  readonly pingIntervalMillis: number;
-  readonly pingMax: number;
-  /**
-   * Whether the link is probed with a PING every second even if it is idle. A peer whose machine
-   * has rebooted answers with a TCP reset, so the link is redialled at once. An unanswered probe
-   * never closes the link.
-   */
-  readonly probesIdle: boolean;
   readonly writeLimits: WriteLimits;
 }
 
@@ -128,21 +90,7 @@ export abstract class LinkSession implements Link {
   protected readonly deps: LinkDeps;
   readonly #timing: LinkTiming;
   #isRegistered = false;
-  #nextPingMillis = 0;
-  /** When the last probe was due, or the last PING or PONG was sent. */
-  #probedMillis = 0;
-  /** Since when a burst has postponed the probe that is due. */
-  #postponedMillis: number | null = null;
-  /** The bytes that had been sent at the peer's last probe. */
-  #probedOutBytes = 0;
-  /** The counters when a probe of this route was last due. */
-  #checkedCounters: SlotCounters | null = null;
-  /** Since when PINGs have been unanswered without interruption. */
-  #askedMillis = 0;
-  #hasMeasured = false;
-  /** Null until the peer is identified. */
-  #liveness: PeerLiveness | null = null;
-  readonly #awaitedPongs: AwaitedPongs = new AwaitedPongs();
+  readonly #keepalive: LinkKeepalive;
 
   constructor(deps: LinkDeps, connection: Connection, isDialled: boolean, timing: LinkTiming) {
     this.deps = deps;
@@ -150,6 +98,21 @@ export abstract class LinkSession implements Link {
     this.isDialled = isDialled;
     this.#timing = timing;
     connection.writeLimits = timing.writeLimits;
+    this.#keepalive = new LinkKeepalive(deps, timing, {
+      connection,
+      isDialled,
+      isRoute: (): boolean => this.kind === "route",
+      sendsProbes: (): boolean => this.sendsProbes,
+      drainsBeforeStop: (): boolean => this.drainsBeforeStop,
+      onRoundTrip: (): void => {
+        this.compression?.measured();
+        this.onRoundTrip();
+      },
+      onStale: (): void => {
+        this.log("debug", "Stale Client Connection - Closing");
+        this.end(violation.staleConnection);
+      },
+    });
   }
 
   get takesTraces(): boolean {
@@ -238,17 +201,12 @@ export abstract class LinkSession implements Link {
    * pinged.
    */
   protected register(account: Account | null, options: Partial<SlotOptions> = {}): void {
-    const { random } = this.deps;
     this.account = account;
     this.#isRegistered = true;
     this.applySlotOptions(options);
-    this.#liveness ??= this.livenessOfPeer();
-    this.#liveness.add(this.connection, this.remoteName);
-    const spread = Math.floor(firstPingMillis * spreadShare);
-    const soon = Math.min(firstPingMillis, this.#timing.pingIntervalMillis);
-    const firstMillis = soon + random.below(spread);
-    this.#nextPingMillis = this.deps.clock.monotonicMillis() + firstMillis;
-    this.connection.dueAfter(firstMillis);
+    const liveness = this.#keepalive.liveness ?? this.livenessOfPeer();
+    liveness.add(this.connection, this.remoteName);
+    this.#keepalive.start(liveness);
   }
 
   /** Links to the same server may share one. */
@@ -342,10 +300,10 @@ export abstract class LinkSession implements Link {
       case "+OK":
         return;
       case "PING":
-        this.#onPing();
+        this.#keepalive.onPing();
         return;
       case "PONG":
-        this.#onPong();
+        this.#keepalive.onPong();
         return;
       case "INFO":
         this.#dispatch(readLinkInfo(rest), verb, (info) => this.onInfo(info));
@@ -441,7 +399,7 @@ export abstract class LinkSession implements Link {
     };
     this.#onSynced = onSynced;
     // The waits that follow the end of the old link depend on the distance.
-    this.#sendPing(this.#measure);
+    this.#keepalive.measure();
     deps.broker.interests.whenAdvertised(connection.slot, () =>
       this.isMovable ? connection.write(syncLine) : this.flush(onSynced),
     );
@@ -476,62 +434,7 @@ export abstract class LinkSession implements Link {
     return true;
   }
 
-  // --- keepalive
-
-  #onPing(): void {
-    const { connection, deps } = this;
-    const now = deps.clock.monotonicMillis();
-    const isProbe = now - this.#probedMillis >= diallerProbeMillis / 2;
-    this.#probedMillis = now;
-    this.#postponedMillis = null;
-    connection.write(pongLine);
-    deps.broker.slowConsumers.onPeerReading(connection);
-    if (isProbe && this.#isRegistered && !connection.isClosed) {
-      const { outBytes } = deps.broker.fabric.slotCounters(connection.slot);
-      if (outBytes - this.#probedOutBytes >= bulkBytes) {
-        this.#sendPing(null);
-      }
-      this.#probedOutBytes = outBytes;
-    }
-  }
-
-  #onPong(): void {
-    const { connection, deps } = this;
-    connection.pingsOut = 0;
-    this.#liveness?.onPong(deps.clock.monotonicMillis());
-    deps.broker.slowConsumers.onPeerReading(connection);
-    this.#awaitedPongs.answer();
-  }
-
-  /**
-   * Probes do not measure the round trip: gateway order and compression level would change too
-   * often.
-   */
-  readonly #measure: OnPong = (sentMillis) => {
-    const spansOutage = this.#liveness !== null && sentMillis <= this.#liveness.silentMillis;
-    if (!(spansOutage && this.#hasMeasured)) {
-      this.#hasMeasured = true;
-      this.connection.roundTripMillis = this.deps.clock.monotonicMillis() - sentMillis;
-    }
-    this.compression?.measured();
-    this.onRoundTrip();
-  };
-
-  get backlogMillis(): number {
-    const { isSuspended, lastInMillis } = this.connection;
-    const now = this.deps.clock.monotonicMillis();
-    const isFlowing = isSuspended || now - lastInMillis <= maxInputGapMillis;
-    return isFlowing ? now - (this.#awaitedPongs.oldestMillis ?? now) : 0;
-  }
-
-  /**
-   * Whether the PONG of the last keepalive PING may be queued after input that is arriving, or that
-   * this server is not reading.
-   */
-  protected get hasInputSincePing(): boolean {
-    const { isSuspended, lastInMillis, pingedAtMillis } = this.connection;
-    return isSuspended || lastInMillis > pingedAtMillis;
-  }
+  // --- the handshake
 
   /**
    * Negotiates compression from the first INFO. True means that the caller must ignore this INFO:
@@ -557,136 +460,47 @@ export abstract class LinkSession implements Link {
     return !agreed.ok || agreed.value;
   }
 
-  /** Called after the round-trip time was measured. */
-  protected onRoundTrip(): void {
-    // The base class has no use for it.
-  }
-
   sendInfo(info: LinkInfo): void {
     this.connection.write(linkInfoLine(info));
   }
 
+  // --- PINGs, which LinkKeepalive implements
+
   ping(): void {
-    this.connection.pingedAtMillis = this.deps.clock.monotonicMillis();
-    this.connection.pingsOut += 1;
-    this.#sendPing(this.#measure);
+    this.#keepalive.ping();
   }
 
-  #sendPing(onPong: OnPong | null): void {
-    this.#probedMillis = this.deps.clock.monotonicMillis();
-    this.#postponedMillis = null;
-    if (this.#awaitedPongs.oldestMillis === null) {
-      this.#askedMillis = this.#probedMillis;
-    }
-    this.#awaitedPongs.add(this.#probedMillis, onPong);
-    this.connection.write(pingLine);
-  }
-
-  /**
-   * Calls back when the peer has processed everything written so far; at once if too many PINGs are
-   * unanswered.
-   */
-  flush(onFlushed: () => void): void {
-    if (this.#awaitedPongs.isFull) {
-      onFlushed();
-      return;
-    }
-    this.#sendPing(onFlushed);
-  }
-
-  get unansweredSinceMillis(): number | null {
-    return this.#awaitedPongs.oldestMillis;
-  }
-
-  protected get sendsProbes(): boolean {
-    return true;
-  }
-
-  /**
-   * Makes the peer's system reset the connection if it no longer knows it. One probe in flight is
-   * enough for that: TCP resends it. More are sent while input arrives, to show that this server is
-   * alive to a peer whose own PINGs wait behind a backlog.
-   */
   probe(): void {
-    const { isSuspended, lastInMillis } = this.connection;
-    const now = this.deps.clock.monotonicMillis();
-    const isReading =
-      lastInMillis > (isSuspended ? now - maxSuspendedProbingMillis : this.#probedMillis);
-    this.#probedMillis = now;
-    if (isReading || this.#awaitedPongs.oldestMillis === null) {
-      this.#sendPing(null);
-    }
+    this.#keepalive.probe();
   }
 
   probeIfQuiet(): boolean {
-    const isQuiet = this.#liveness?.hasHeardRecently(this.deps.clock.monotonicMillis()) === false;
-    if (isQuiet && this.#awaitedPongs.oldestMillis === null) {
+    const { liveness } = this.#keepalive;
+    const isQuiet = liveness?.hasHeardRecently(this.deps.clock.monotonicMillis()) === false;
+    if (isQuiet && this.unansweredSinceMillis === null) {
       this.probe();
     }
     return isQuiet;
   }
 
-  onDue(nowMillis: number): void {
-    const { connection } = this;
-    const { pingMax, pingIntervalMillis } = this.#timing;
-    if (!this.#isRegistered) {
-      this.onLate();
-      return;
-    }
-    if (nowMillis >= this.#nextPingMillis) {
-      if (this.hasInputSincePing) {
-        connection.pingsOut = 0;
-      }
-      if (connection.pingsOut + 1 > pingMax) {
-        this.log("debug", "Stale Client Connection - Closing");
-        this.end(violation.staleConnection);
-        return;
-      }
-      if (connection.isSuspended) {
-        // The peer's own PINGs are not answered now, so it needs other input in each interval.
-        this.probe();
-      } else {
-        this.ping();
-      }
-      this.#nextPingMillis = nowMillis + pingIntervalMillis;
-    }
-    let dueMillis = Math.min(this.#nextPingMillis, this.#probeIfDue(nowMillis));
-    if (this.#liveness !== null && this.#awaitedPongs.oldestMillis !== null) {
-      dueMillis = Math.min(
-        dueMillis,
-        this.#liveness.check(connection, this.#askedMillis, nowMillis),
-      );
-    }
-    if (!connection.isClosed) {
-      connection.dueAt(Math.max(nowMillis + 1, dueMillis));
-    }
+  flush(onFlushed: () => void): void {
+    this.#keepalive.flush(onFlushed);
   }
 
-  /**
-   * A link that carries messages is probed, unless they are heartbeats. Returns when the next probe
-   * may be due.
-   */
-  #probeIfDue(nowMillis: number): number {
-    const pauseMillis = this.isDialled ? diallerProbeMillis : acceptorProbeMillis;
-    const dueMillis = this.#probedMillis + pauseMillis;
-    if (nowMillis < dueMillis) {
-      return dueMillis;
-    }
-    const isUsed =
-      this.connection.isSuspended || this.connection.lastActiveMillis > this.#probedMillis;
-    if (isUsed || (this.#timing.probesIdle && this.sendsProbes)) {
-      const provenMillis = this.#provenAliveUntil(isUsed);
-      if (nowMillis < provenMillis) {
-        return provenMillis;
-      }
-      if (this.#waitsForBurst(nowMillis)) {
-        return nowMillis + burstGapMillis;
-      }
-      this.probe();
-      return nowMillis + pauseMillis;
-    }
-    // All unused links are checked in one wake-up.
-    return (Math.floor(nowMillis / diallerProbeMillis) + 1) * diallerProbeMillis;
+  get backlogMillis(): number {
+    return this.#keepalive.backlogMillis;
+  }
+
+  get unansweredSinceMillis(): number | null {
+    return this.#keepalive.unansweredSinceMillis;
+  }
+
+  protected get hasInputSincePing(): boolean {
+    return this.#keepalive.hasInputSincePing;
+  }
+
+  protected get sendsProbes(): boolean {
+    return true;
   }
 
   /** Whether the other server keeps this link open until its last messages are read. */
@@ -694,41 +508,17 @@ export abstract class LinkSession implements Link {
     return this.isMovable;
   }
 
-  /**
-   * A stopping nats-server closes its socket while the system still sends the end of a burst. A
-   * probe would cause a reset, which discards that end.
-   */
-  #waitsForBurst(nowMillis: number): boolean {
-    const { isSuspended, socket, lastInMillis } = this.connection;
-    const isInBurst =
-      !this.drainsBeforeStop &&
-      (isSuspended || socket.hasUndelivered?.() || nowMillis - lastInMillis < burstGapMillis);
-    const sinceMillis = this.#postponedMillis ?? nowMillis;
-    const mustWait = isInBurst && nowMillis - sinceMillis < maxProbeDelayMillis;
-    this.#postponedMillis = mustWait ? sinceMillis : null;
-    return mustWait;
+  /** Called after the round-trip time was measured. */
+  protected onRoundTrip(): void {
+    // The base class has no use for it.
   }
 
-  /**
-   * Until when heartbeats replace the probes of this link. An unused route relies on those of
-   * another route to the same server.
-   */
-  #provenAliveUntil(isUsed: boolean): number {
-    const { connection } = this;
-    const liveness = this.#liveness;
-    if (this.kind !== "route" || liveness === null || connection.isSuspended) {
-      return 0;
+  onDue(nowMillis: number): void {
+    if (this.#isRegistered) {
+      this.#keepalive.onDue(nowMillis);
+    } else {
+      this.onLate();
     }
-    if (isUsed) {
-      const before = this.#checkedCounters;
-      const counters = this.deps.broker.fabric.slotCounters(connection.slot);
-      this.#checkedCounters = counters;
-      if (before === null || !isHeartbeatTraffic(before, counters)) {
-        return 0;
-      }
-      liveness.heartbeatLink = connection;
-    }
-    return liveness.provenAliveUntilMillis;
   }
 
   /** Called if the peer has not identified itself in time. */
