@@ -21,7 +21,7 @@ export function* keepMemoryStreams(account: AccountAssets): Iterable<KeptStream>
     const { stream } = local;
     if (stream?.config.storage === "memory" && !stream.isReplicated && stream.failure === null) {
       stream.suspendRetention();
-      yield { local, stream, receivers: local.consumerSet.detachReceivers() };
+      yield { local, stream, receivers: local.consumerSet.running.detachReceivers() };
     }
   }
 }
@@ -32,17 +32,17 @@ export function* reopenKeptStream(account: AccountAssets, kept: KeptStream): Gra
   const { stream, consumerSet } = local;
   const origins = kept.stream.origins.state();
   local.keptReplica = kept.local.keptReplica;
-  consumerSet.memoryStreamFiles = kept.local.consumerSet.memoryStreamFiles;
+  consumerSet.storage.memoryStreamFiles = kept.local.consumerSet.storage.memoryStreamFiles;
   if (origins !== null) {
     stream?.origins.applied(origins);
   }
   stream?.suspendRetention();
-  consumerSet.setSuspended(true);
-  for (const consumer of kept.local.consumerSet.logged) {
+  consumerSet.running.setSuspended(true);
+  for (const consumer of kept.local.consumerSet.running.logged) {
     consumerSet.adopt(consumer, snapshotOf(consumer.ledger, consumer.clock, consumer.resume));
     yield;
   }
-  consumerSet.attachReceivers(kept.receivers);
-  consumerSet.setSuspended(false);
+  consumerSet.running.attachReceivers(kept.receivers);
+  consumerSet.running.setSuspended(false);
   stream?.resumeRetention();
 }

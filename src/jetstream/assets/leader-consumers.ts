@@ -122,7 +122,7 @@ export class LeaderConsumers implements ConsumerHost {
 
   lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease, onStarted: () => void): void {
     const group = required(this.#deps.group(), "the leader's Raft group");
-    const pause = new LeaderPause(lease, () => consumers.wake());
+    const pause = new LeaderPause(lease, () => consumers.running.wake());
     replica.stream.publishing.pause = pause;
     const start = (): void => this.#start(leadership, replica, onStarted);
     const failover = this.failover.lead({
@@ -131,7 +131,7 @@ export class LeaderConsumers implements ConsumerHost {
       wantTurnEnd: this.#deps.onTurnEnded,
       pause,
       onCopyFetched: start,
-      all: () => consumers.reportables(),
+      all: () => consumers.running.reportables(),
     });
     const log = new LeadershipLog(
       entries,
@@ -186,7 +186,7 @@ export class LeaderConsumers implements ConsumerHost {
     const proceed = (): void => {
       if (leadership.onHandedOver === onSent && leadership === this.#leadership) {
         if (
-          consumers.hasUnsent ||
+          consumers.running.hasUnsent ||
           (log.reporter.isStarting && this.replica?.stream.failure === null)
         ) {
           this.replica?.stream.timers.after(unsentPollMillis, proceed);
@@ -196,14 +196,14 @@ export class LeaderConsumers implements ConsumerHost {
       }
     };
     leadership.onHandedOver = onSent;
-    consumers.setSuspended(true);
+    consumers.running.setSuspended(true);
     proceed();
   }
 
   /** The receiver state that no other server is known to continue. */
   get untakenStates(): readonly ReceiverState[] {
     if (this.#leadership?.log.reporter.isStarting === false) {
-      return statesOf([...this.#leadership.consumers.reportables()]);
+      return statesOf([...this.#leadership.consumers.running.reportables()]);
     }
     return this.failover.untakenStates;
   }
@@ -211,7 +211,7 @@ export class LeaderConsumers implements ConsumerHost {
   resume(): void {
     if (this.#leadership?.onHandedOver) {
       this.#leadership.onHandedOver = null;
-      this.#leadership.consumers.setSuspended(false);
+      this.#leadership.consumers.running.setSuspended(false);
       this.#leadership.log.reporter.abandonHandover();
     }
   }

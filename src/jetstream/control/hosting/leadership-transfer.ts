@@ -283,7 +283,7 @@ export class LeadershipTransfer {
         running.add(local);
         const onDone = (): unknown => running.delete(local);
         this.#quieten(local, () =>
-          local.isReplicated ? onDone() : local.consumerSet.expirePulls(onDone),
+          local.isReplicated ? onDone() : local.consumerSet.running.expirePulls(onDone),
         );
       }
     }

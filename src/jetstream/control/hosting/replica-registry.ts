@@ -213,7 +213,7 @@ export class ReplicaRegistry {
     const failover = "replicated" in state ? state.replicated.failover : null;
     holding.attach(stream, failover, () => {
       batches.restore(stream);
-      local?.consumerSet.attachReceivers(this.#held.get(id)?.receivers.splice(0) ?? []);
+      local?.consumerSet.running.attachReceivers(this.#held.get(id)?.receivers.splice(0) ?? []);
     });
   }
 
@@ -222,7 +222,7 @@ export class ReplicaRegistry {
     const { stream } = local;
     if (stream !== null && !this.#held.has(id)) {
       const hold = this.deps.holding.reopen(stream);
-      const receivers = [...local.consumerSet.detachReceivers()];
+      const receivers = [...local.consumerSet.running.detachReceivers()];
       this.#held.set(id, { stream: nameOf(stream), hold, receivers });
       this.deps.batches.carry(stream);
     }

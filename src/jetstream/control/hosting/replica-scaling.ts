@@ -33,7 +33,7 @@ export async function promote(
   registry.stopAndHold(id, local);
   local.stream?.suspendRetention();
   await local.consumerSet.stopForScaling();
-  const consumers = await registry.overTurns(entriesOf(local.consumerSet.logged));
+  const consumers = await registry.overTurns(entriesOf(local.consumerSet.running.logged));
   if (stream.isInMemory) {
     account.host.unlist(local);
     // The new replica is empty. It must be open now however slow the host is, or the messages would

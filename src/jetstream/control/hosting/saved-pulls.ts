@@ -21,7 +21,7 @@ export function savePulls(
     })),
     unreplicated: unreplicated.flatMap(({ stream, consumerSet }) =>
       stream?.config.storage === "file"
-        ? { ...nameOf(stream), states: statesOf([...consumerSet.reportables()]) }
+        ? { ...nameOf(stream), states: statesOf([...consumerSet.running.reportables()]) }
         : [],
     ),
   });
