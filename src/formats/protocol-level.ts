@@ -26,16 +26,16 @@ export function isUnsupportedBuild(gitCommit: string): boolean {
 }
 
 /**
- * Release 1.11 falls back to older behaviour unless a peer sends these values. It also looks for
- * the level in heartbeats, for the prefix of repair messages, and for subscriptions to
- * `$MIDGE.API.PEER.`, `$MIDGE.TAKEOVER.` and `$MIDGE.LEAFHOLD.ISOLATED.`, so none of them may
- * change.
+ * Release 2.0 falls back to older behaviour unless a peer sends these values. It also looks for the
+ * level in heartbeats, for the prefix of repair messages, for the account in a report of findings,
+ * and for subscriptions to `$MIDGE.API.PEER.`, `$MIDGE.TAKEOVER.` and `$MIDGE.LEAFHOLD.ISOLATED.`,
+ * so none of them may change.
  */
 export const probedValues = {
   /** `midge_mesh` in the INFO of a route. */
   meshVersion: 2,
-  /** In the notices of MQTT servers. */
-  knowsLimits: true,
+  /** In the index of connections for the dashboard. */
+  searched: true,
   /** `keeps_state` in the account info for `midge migrate`. */
   keepsState: true,
 } as const;

@@ -15,7 +15,7 @@ import {
 import { applyRemovals, chooseEnd, compareRange, type Sides, trimCopy } from "./copy-check.ts";
 import { duplicatesError, keepsFirstSequence, rereadDifferences } from "./differences.ts";
 import type { PlannedStream } from "./migration-plan.ts";
-import { batchBytesOf, MirrorFeed, placeholder, temporaryStream } from "./mirror-feed.ts";
+import { batchBytesOf, MirrorFeed, placeholder } from "./mirror-feed.ts";
 import { closeOrigin, detachExternalSources, markMoved } from "./origin-fence.ts";
 import { migrationError, type StreamInfo, timeNanosOf } from "./side.ts";
 import { keepsPositions, positionsOf } from "./source-move.ts";
@@ -95,12 +95,6 @@ export class StreamMove implements Disposable {
     const { target } = this.#deps;
     const { stream, copy } = this.#planned;
     const hasCopy = copy !== null && copyMarkerOf(copy.config) !== null;
-    if (
-      this.#config["allow_msg_schedules"] &&
-      !(target.isNatsServer || target.keepsState || hasCopy)
-    ) {
-      await this.#requireScheduleSupport();
-    }
     if (!isRestoredWhole(this.#config)) {
       const skipped =
         hasCopy && copy.last > 0 ? 0 : Math.max(0, Math.min(stream.first, stream.last) - 1);
@@ -309,34 +303,6 @@ export class StreamMove implements Disposable {
       keepsExpired: this.#keepsExpired,
       sourcePositions: this.#sourcePositions,
     });
-  }
-
-  /**
-   * Midge does not report its release to clients. The first to run the schedules of a copy also
-   * resets any consumer of a copy.
-   */
-  async #requireScheduleSupport(): Promise<void> {
-    const { target } = this.#deps;
-    const { name, subjects } = temporaryStream(target);
-    await target.api(`STREAM.CREATE.${name}`, {
-      ...this.#copyConfig(),
-      name,
-      subjects,
-      mirror: undefined,
-      retention: "limits",
-    });
-    await target.api(`CONSUMER.CREATE.${name}.trial`, {
-      stream_name: name,
-      config: { durable_name: "trial", deliver_policy: "new", ack_policy: "explicit" },
-    });
-    const request = `CONSUMER.RESET.${name}.trial`;
-    const reply = await target.attempt(request, { seq: 1 });
-    await target.deleteStream(name);
-    if (!reply.ok) {
-      throw reply.refusal.description.endsWith("not allowed")
-        ? migrationError("the target would not run its schedules: upgrade it to Midge 1.3 or later")
-        : target.failure(request, reply.refusal);
-    }
   }
 
   async #synchronize(stream: StreamInfo): Promise<void> {

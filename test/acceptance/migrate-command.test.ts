@@ -16,7 +16,6 @@ import {
   atChange,
   type BeforeRequest,
   intercept,
-  withOlderTarget,
 } from "../support/migrate/interception.ts";
 import { moveLive } from "../support/migrate/live-move.ts";
 import {
@@ -349,21 +348,6 @@ test("undo names the streams that it leaves at the target", async () => {
   const output = await requireMigrate(from, to, "undo");
   expect(output).toContain("an unfinished copy of DELETED");
   expect(output).toContain("an open stream OPENED");
-});
-
-test("schedules do not move to a release of Midge that ignores the marker of a copy", async () => {
-  using _older = withOlderTarget();
-  await addStream(from, "S", { allow_msg_schedules: true });
-  const output = await intercepted("cutover", async ({ subject }) => {
-    if (subject.includes(".RESET.")) {
-      const name = subject.split(".").at(-2);
-      const { config } = await to.session.require(`STREAM.INFO.${name}`);
-      await to.session.require(`STREAM.UPDATE.${name}`, { ...config, metadata: {} });
-    }
-    return false;
-  });
-  expect(output).toContain("would not run its schedules");
-  expect(await contentsOf(to.session)).toEqual({});
 });
 
 test("a cutover without streams fails", async () => {

@@ -18,7 +18,6 @@ import {
 import { clusterStatus } from "./cluster-status.ts";
 import {
   type ConnectionFilter,
-  isFilteredBy,
   maxListedConnections,
   mergedConnections,
 } from "./connection-reports.ts";
@@ -86,11 +85,10 @@ export class ClusterPages implements Disposable {
     const servers: JsonObject[] = [];
     const missing: object[] = [];
     for (const [name, reply] of replies) {
-      // An earlier release without JetStream responds to an unknown query with an empty object.
-      if (reply.ok && typeof reply.value["busy"] === "number") {
+      if (reply.ok) {
         servers.push(reply.value);
       } else {
-        missing.push({ server: name, reason: reply.ok ? noReport.unsupported : reply.refusal });
+        missing.push({ server: name, reason: reply.refusal });
       }
     }
     return { servers, missing };
@@ -106,11 +104,7 @@ export class ClusterPages implements Disposable {
     const missing = new Map<string, string>();
     let total = 0;
     for (const [name, reply] of replies) {
-      if (
-        reply.ok &&
-        typeof reply.value["total"] === "number" &&
-        isFilteredBy(reply.value, filter)
-      ) {
+      if (reply.ok && typeof reply.value["total"] === "number") {
         indexes.set(name, reply.value);
         total += reply.value["total"];
       } else {

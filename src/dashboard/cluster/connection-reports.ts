@@ -4,6 +4,7 @@
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { probedValues } from "../../formats/protocol-level.ts";
 import {
   type ConnzOptions,
   connectionBody,
@@ -88,14 +89,6 @@ function isFound({ name, mqttClient, address, port }: Listed, search: string): b
   );
 }
 
-/**
- * Whether the index reflects the whole filter. The previous release applies only that of /connz.
- */
-export function isFilteredBy(index: JsonObject, filter: ConnectionFilter): boolean {
-  const isPlain = filter.search === "" && !(filter.isClosed && filter.subject !== "");
-  return isPlain || index["searched"] === true;
-}
-
 function firstEntries<Item extends Entry | ServerEntry>(
   sort: string,
   count: number,
@@ -119,7 +112,7 @@ export function* connectionIndex(view: ServerView, query: Fields): Gradual<objec
     first.add([typeof value === "bigint" ? Number(value) : value, connection.id]);
     total += 1;
   });
-  return { total, entries: first.items(), searched: true };
+  return { total, entries: first.items(), searched: probedValues.searched };
 }
 
 /**

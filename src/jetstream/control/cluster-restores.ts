@@ -130,7 +130,8 @@ export class ClusterRestores implements Disposable {
     const { account, config, near, relay } = request;
     const key = `${account} ${config.name}`;
     let chosen = placement.reserve(account, config, near, excluded);
-    // A server of an earlier release declines the request.
+    // A server that is starting, stopping or down does not take the request. If no other server
+    // remains, this one receives the backup.
     const isLocal = relay === undefined || (!chosen.ok && excluded.length > 0 && refusal === null);
     if (isLocal && !chosen.ok) {
       chosen = placement.reserve(account, config, near, []);

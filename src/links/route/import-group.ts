@@ -15,7 +15,7 @@ import { importGroupPrefix } from "../../wasm/fabric-links.ts";
 const leaveAfterMillis = 3000;
 const timeDigits = 9;
 const idCharacters = 8;
-/** Stands for the group that is named after the cluster. Releases before 1.9 know no other. */
+/** Stands for the group that is named after the cluster. */
 const clusterToken = "";
 
 export interface ImportGroupDeps extends Pick<Host, "clock" | "timers"> {

@@ -214,8 +214,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   }
 
   /**
-   * A peer may be slow to redial one of its connections, or may have given up, so this server
-   * completes the set.
+   * By default, nats-server gives up a connection to a learned address after one failed dial, so
+   * this server completes the set.
    */
   #dialStalled(earlier: readonly RoutedServer[]): void {
     for (const { id, info, address } of this.#undialled.filter((one) => earlier.includes(one))) {

@@ -10,8 +10,7 @@ export function wrongClock(server: string, offsetMillis: number): Finding {
     severity: "error",
     subject: `server '${server}'`,
     problem: `its clock is ${describeClockOffset(offsetMillis)} a majority of the servers`,
-    advice:
-      "synchronize its clock, for example with NTP; no restart is needed, but stop the server meanwhile if it runs a release before 1.7, which can expire messages early",
+    advice: "synchronize its clock, for example with NTP; no restart is needed",
   };
 }
 

@@ -4,15 +4,12 @@
 
 import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
-import { probedValues } from "../../formats/protocol-level.ts";
 import { internalPrefix } from "../message/topics.ts";
 import {
-  appended,
   type Codec,
   count,
   decode,
   encode,
-  flag,
   listOf,
   record,
   text,
@@ -32,15 +29,12 @@ export interface Notice {
   readonly server: string;
   readonly applied: number;
   readonly arrivals: readonly Arrival[];
-  /** See `probedValues`. */
-  readonly knowsLimits?: boolean | undefined;
 }
 
 const noticeCodec: Codec<Notice> = record({
   server: text,
   applied: count,
   arrivals: listOf(record({ client: text, atMillis: count })),
-  knowsLimits: appended(flag),
 });
 
 export interface PeerNoticesDeps {
@@ -99,12 +93,7 @@ export class PeerNotices implements Disposable {
 
   #send(): void {
     const { client, server, applied } = this.#deps;
-    const notice = encode(noticeCodec, {
-      server,
-      applied: applied(),
-      arrivals: this.#arrivals,
-      knowsLimits: probedValues.knowsLimits,
-    });
+    const notice = encode(noticeCodec, { server, applied: applied(), arrivals: this.#arrivals });
     this.#isWanted = false;
     this.#arrivals = [];
     this.#bytes = 0;

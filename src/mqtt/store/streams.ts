@@ -15,7 +15,6 @@ const defaultKey = "mqtt_default_replicas";
 
 const streamNotFound = 10059;
 const streamNameInUse = 10058;
-const invalidConfig = 10052;
 const notEnabledForAccount = 10039;
 
 export type OpenedStreams =
@@ -113,9 +112,6 @@ function ensure(
       (created) => {
         if (created.kind === "error" && created.code === streamNameInUse) {
           streams.api(`STREAM.INFO.${config.name}`, null, onDone);
-        } else if (created.kind === "error" && created.code === invalidConfig && config.metadata) {
-          // A meta leader of 1.11 rejects linearizable reads while a server has stayed down.
-          ensure(request, { ...config, metadata: undefined }, replicas, onDone);
         } else if (created.kind === "error" && !created.isTemporary && replicas.length > 1) {
           ensure(request, config, replicas.slice(1), onDone);
         } else {

@@ -91,21 +91,15 @@ test("the global account is shown the findings about the servers unless there ar
   });
 });
 
-test("a search names the servers that are down, and those that ignore it", async () => {
+test("a search names the servers that are down", async () => {
   const index = { total: 1, entries: [[0, 1]] };
-  const pages = pagesOf(
-    { a: () => ({ ...index, searched: true }), b: () => index },
-    { others: ["b", "c"] },
-  );
+  const pages = pagesOf({ a: () => index, b: () => index }, { others: ["b", "c"] });
   const filter = { account: "", user: "", subject: "", isClosed: false, cid: 0, server: "" };
   expect(
     await pages.connections({ ...filter, search: "x", sort: "", offset: 0, limit: 3 }),
   ).toMatchObject({
-    total: 1,
-    missing: [
-      { server: "b", reason: noReport.unsupported },
-      { server: "c", reason: noReport.unreachable },
-    ],
+    total: 2,
+    missing: [{ server: "c", reason: noReport.unreachable }],
   });
 });
 

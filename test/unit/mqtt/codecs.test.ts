@@ -114,6 +114,12 @@ test.each<[string, string, Any]>([
   );
 });
 
+test("a notice of release 2.0 is read without the flag at its end", async () => {
+  const codec = await codecOf("store/peer-notices", "noticeCodec");
+  const stored = new Uint8Array([0x94, 0xa1, 0x61, 7, 0x90, 0xc3]);
+  expect(decode(codec, stored)).toEqual({ server: "a", applied: 7, arrivals: [] });
+});
+
 test("the fast path of a publish writes the same bytes as the general path", async () => {
   const fast = await codecOf("store/operations", "operationCodec");
   const general = await codecOf("store/operations", "operationVariants");

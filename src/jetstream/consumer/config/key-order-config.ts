@@ -54,8 +54,8 @@ export function checkKeyOrderUpdate(old: ConsumerConfig, next: ConsumerConfig): 
 }
 
 /**
- * An empty `on_failure` selects the default. It is not stored, because a replica on release 1.11
- * would consider the settings invalid, and deliver without order.
+ * An empty `on_failure` selects the default. It is not stored, because `readKeyOrder` rejects
+ * it here and in the previous release, and the consumer would deliver without order.
  */
 export function withoutEmptyOnFailure(config: ConsumerConfig): ConsumerConfig {
   const { [onFailureKey]: onFailure, ...metadata } = config.metadata ?? {};
