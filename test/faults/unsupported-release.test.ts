@@ -1,5 +1,6 @@
-// Links real servers of release 1.9, the last one below the lowest protocol level, to the server
-// under test. They are refused wherever they would share its cluster or its JetStream.
+// Links real servers of unsupported releases to the server under test. Routes and hubs of 1.11 are
+// refused by their INFO. Gateways and leaf nodes name no release, so they are refused only below
+// the lowest protocol level, as in 1.9.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -16,14 +17,17 @@ import { eventually, field, Probe } from "../support/renaming/probe.ts";
 import { clusterBlock, ServerCluster } from "../support/server-cluster.ts";
 import { runProgram, ServerProcess, serverCommand } from "../support/server-process.ts";
 
-const release = "7b1b5277";
+/** The last commits of 1.11 and 1.9. */
+const release = "a1602891";
+const lowLevelRelease = "7b1b5277";
 const limitMillis = 60_000;
-const reason = "a release of Midge older than 1.10";
+const reason = "a release of Midge older than 2.0";
 const advice =
-  "stop all servers, replace their executables and start them again, or upgrade every server to 1.11 first";
+  "stop all servers, replace their executables and start them again, or upgrade every server to 2.0 first";
 const systemAccount = "accounts { $SYS { users: [{ user: sys, password: sys }] } }";
 
 let old: PreviousRelease;
+let lowLevel: PreviousRelease;
 
 function start(config: string, command = serverCommand()): Promise<ServerProcess> {
   return ServerProcess.start({ config, command, monitoring: true, limitMillis });
@@ -42,8 +46,8 @@ function untilRefused(server: ServerProcess, name: string): Promise<unknown> {
   return eventually(`the refusal of ${name}`, () => server.log().includes(line));
 }
 
-async function untilUnhealthy(server: ServerProcess, names: string): Promise<void> {
-  const text = `refused for running ${reason}: ${names}; ${advice}`;
+async function untilUnhealthy(server: ServerProcess, names: string, problem = ""): Promise<void> {
+  const text = `${problem}refused for running ${reason}: ${names}; ${advice}`;
   await eventually(text, async () => {
     const response = await fetch(`http://127.0.0.1:${server.monitoringPort}/healthz`);
     return response.status === 503 && (await response.text()).includes(text);
@@ -84,11 +88,15 @@ function first({ servers: [server] }: ServerCluster): ServerProcess {
   return server;
 }
 
-describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
+describe.skipIf(previousReleaseProblem(lowLevelRelease) !== null)("earlier releases", () => {
   beforeAll(async () => {
     old = await openPreviousRelease(release);
+    lowLevel = await openPreviousRelease(lowLevelRelease);
   });
-  afterAll(() => old[Symbol.dispose]());
+  afterAll(() => {
+    old[Symbol.dispose]();
+    lowLevel[Symbol.dispose]();
+  });
 
   test("a rolling upgrade stops at the first server, and the last old server harms no other", async () => {
     await using cluster = new ServerCluster({ command: old.command });
@@ -144,6 +152,40 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
     await untilHealthy(server);
   }, 300_000);
 
+  test("a rolling upgrade stops at the first server even if its gateways give it a quorum", async () => {
+    const [farPort, ...ports] = freePorts(3);
+    // The other cluster reaches this one only through n1.
+    const near = `127.0.0.1:${ports[1]}`;
+    const config = (at: number): string => `${systemAccount}
+      gateway { name: c, listen: "127.0.0.1:${ports[at]}", advertise: "${near}"
+        gateways: [{ name: far, url: "nats://127.0.0.1:${farPort}" }] }`;
+    await using cluster = new ServerCluster({ names: ["n0", "n1"], command: old.command, config });
+    await using far = await start(
+      `server_name: far0, jetstream { store_dir: js }, ${systemAccount}
+      cluster { name: far, listen: "127.0.0.1:-1" }
+      gateway { name: far, listen: "127.0.0.1:${farPort}", gateways: [{ name: c, url: "nats://${near}" }] }`,
+      old.command,
+    );
+    await cluster.startAll();
+    await cluster.untilHealthy();
+    await using system = await connect({ servers: far.url, user: "sys", pass: "sys" });
+    await eventually("the leadership of far0", async () => {
+      const isLeading = field(await far.page("/jsz"), "meta_cluster.leader") === "far0";
+      if (!isLeading) {
+        await system.request("$JS.API.META.LEADER.STEPDOWN", '{"placement":{"cluster":"far"}}');
+      }
+      return isLeading;
+    });
+    const upgraded = await upgrade(cluster, 1);
+    await eventually("a meta leader", async () =>
+      field(await upgraded.page("/jsz"), "meta_cluster.leader"),
+    );
+    await untilUnhealthy(upgraded, "n0", "No route to a quorum of the cluster: ");
+    expect(await upgraded.page("/healthz?js-enabled-only=true")).toEqual({ status: "ok" });
+    await upgrade(cluster, 0);
+    await cluster.untilHealthy();
+  }, 300_000);
+
   test("a cluster across a gateway is refused by its heartbeat, and does not vote", async () => {
     const ports = freePorts(2);
     const names = ["east", "west"];
@@ -157,9 +199,9 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
       jetstream { store_dir: ${JSON.stringify(`${directory}/${at}`)} }, ${systemAccount}
       cluster { name: ${names[at]}, listen: "127.0.0.1:-1" }
       gateway { name: ${names[at]}, listen: "127.0.0.1:${ports[at]}", gateways: [${gateways}] }`;
-    await using east = await start(config(0), old.command);
+    await using east = await start(config(0), lowLevel.command);
     {
-      await using west = await start(config(1), old.command);
+      await using west = await start(config(1), lowLevel.command);
       await Promise.all([east, west].map(untilHealthy));
     }
     await using west = await start(config(1));
@@ -176,7 +218,7 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
     {
       await using _extending = await start(
         leafConfig(port, "extension_hint: will_extend"),
-        old.command,
+        lowLevel.command,
       );
       await untilRefused(first(hub), "leaf");
       await eventually("the end of the links", async () => {
@@ -184,7 +226,7 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
       });
       await hub.untilHealthy();
     }
-    await using leaf = await start(leafConfig(port, "domain: edge"), old.command);
+    await using leaf = await start(leafConfig(port, "domain: edge"), lowLevel.command);
     await withClient(leaf, (client) => client.api("STREAM.CREATE.E", { name: "E" }));
     const reply = await withClient(first(hub), (client) =>
       client.request("$JS.edge.API.STREAM.INFO.E"),

@@ -183,7 +183,7 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
       { type: "CONNECTION", error: expiry },
     ]);
   }
-  const health = options.isServerOnly ? well : yield* jetStreamHealth(view, options);
+  const health = options.isServerOnly ? well : yield* clusterHealth(view, options);
   const keyless = health.code === ok ? issuersWithoutKeys(view, options) : [];
   return keyless.length > 0 ? unhealthy(options, serviceUnavailable, unavailable, keyless) : health;
 }
@@ -201,14 +201,20 @@ function jetStreamProblem(options: HealthzOptions, error: string): Health {
   return unhealthy(options, serviceUnavailable, unavailable, [{ type: "JETSTREAM", error }]);
 }
 
-function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
-  if (!view.options().jetStream.isEnabled) {
-    // Without a meta group, the quorum is a majority of the servers that have tried to connect.
-    const error = withCause("No route to a quorum of the cluster", refusedServers(view));
-    return view.unsupportedPeers().isOutnumbered && !options.isEnabledOnly
-      ? unhealthy(options, serviceUnavailable, unavailable, [{ type: "CONNECTION", error }])
-      : well;
+/**
+ * Fails if most servers of the cluster are refused. A meta group does not always show that, because
+ * the server may have none, or may reach its quorum through gateways.
+ */
+function* clusterHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
+  const health = view.options().jetStream.isEnabled ? yield* jetStreamHealth(view, options) : well;
+  if (health.code !== ok || options.isEnabledOnly || !view.unsupportedPeers().isOutnumbered) {
+    return health;
   }
+  const error = withCause("No route to a quorum of the cluster", refusedServers(view));
+  return unhealthy(options, serviceUnavailable, unavailable, [{ type: "CONNECTION", error }]);
+}
+
+function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
   const outage = view.spaceOutage();
   if (outage === "resuming") {
     // A failed liveness probe would end the process, and with it the memory streams.
