@@ -12,11 +12,7 @@ import {
   requireMigrate,
   startDeployment,
 } from "../support/migrate/deployment.ts";
-import {
-  atChange,
-  type BeforeRequest,
-  intercept,
-} from "../support/migrate/interception.ts";
+import { atChange, type BeforeRequest, intercept } from "../support/migrate/interception.ts";
 import { moveLive } from "../support/migrate/live-move.ts";
 import {
   addConsumer,

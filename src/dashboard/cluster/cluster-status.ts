@@ -3,7 +3,7 @@
 
 import { plural } from "../../base/plural.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { checkNames, checks } from "../../monitor/diagnosis/checks.ts";
+import { checkNames } from "../../monitor/diagnosis/checks.ts";
 import { partition, serverDown } from "../../monitor/diagnosis/cluster-checks.ts";
 import type { RosterEntry } from "../../monitor/diagnosis/cluster-roster.ts";
 import { type Finding, readFindings, severities } from "../../monitor/diagnosis/diagnostic.ts";
@@ -71,9 +71,6 @@ export function clusterStatus(
     ),
     ...[...mixedVersions(replies)].filter(isShown),
     ...omissions(reports.filter(isAsRequested)),
-    ...named.flatMap(([name, report]) =>
-      isAsRequested(report) ? [] : [...uncheckedFor(account, name, report)],
-    ),
   ].sort((one, other) => Number(causes.includes(other.check)) - Number(causes.includes(one.check)));
   const servers = entries.map(({ name, cluster, state, lastSeenMillis }) => {
     const reply = replies.get(name);
@@ -218,26 +215,6 @@ function* mergedFindings(
       seen.add(keyOf(finding));
       yield finding;
     }
-  }
-}
-
-/**
- * A server of the previous release lists the findings of all accounts, whatever was requested. If
- * it has omitted some, they may be this account's.
- */
-function* uncheckedFor(account: string, server: string, report: Fields): Iterable<Finding> {
-  const hasOmitted = [...omissions([report])].some(
-    ({ check }) => checks[check].account !== "server",
-  );
-  if (hasOmitted) {
-    yield {
-      check: "server_unchecked",
-      severity: "warning",
-      subject: `server '${server}'`,
-      account,
-      problem: "it runs an earlier release, which may have omitted findings of this account",
-      advice: "finish the upgrade of the cluster",
-    };
   }
 }
 

@@ -5,15 +5,7 @@
 import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { internalPrefix } from "../message/topics.ts";
-import {
-  type Codec,
-  count,
-  decode,
-  encode,
-  listOf,
-  record,
-  text,
-} from "./record-codec.ts";
+import { type Codec, count, decode, encode, listOf, record, text } from "./record-codec.ts";
 import type { StreamClient } from "./stream-client.ts";
 
 /** A notice is sent early when its client ids have reached this size. */

@@ -72,13 +72,11 @@ test("an account is shown only its findings, even by a server that does not filt
   expect(await pages.status("")).toHaveProperty("findings.length", findings.length + 1);
 });
 
-test("an account is warned, without a count, if a server that does not filter has omitted findings", async () => {
+test("an account is not shown how many findings of other accounts a report has omitted", async () => {
   const pages = pagesOf({
     a: () => ({ findings: [outage("B")], counts: { stream_no_quorum: 777 } }),
   });
-  const status = await pages.status("A");
-  expect(status).toMatchObject({ findings: [{ check: "server_unchecked", severity: "warning" }] });
-  expect(JSON.stringify(status)).not.toMatch(/77|'B/);
+  expect(await pages.status("A")).toMatchObject({ findings: [] });
 });
 
 test("the global account is shown the findings about the servers unless there are other accounts", async () => {
