@@ -81,7 +81,11 @@ export function withHeaders(
   block: Uint8Array,
   entries: readonly (readonly [key: string, value: string])[],
 ): Uint8Array {
-  return withLines(block, entries.map(([key, value]) => headerLine(key, value)).join(""));
+  let lines = "";
+  for (const [key, value] of entries) {
+    lines += headerLine(key, value);
+  }
+  return withLines(block, lines);
 }
 
 /** The lines replace the block's terminating empty line, and are followed by a new one. */

@@ -1,4 +1,5 @@
-// Reads the messages that a stream's schedules depend on. Every method may throw UnreadableError.
+// Reads the messages that a stream's schedules depend on. Every result is a copy, so a later read
+// does not change it. Every method may throw UnreadableError.
 
 import { parseGoTime } from "../../../formats/go-time.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -67,7 +68,7 @@ export class ScheduleReader {
 
   /**
    * Returns the last message that `view` has on the schedule's source subject, or else the
-   * schedule's own. The result is valid until the store is used again.
+   * schedule's own.
    */
   content(
     { sequence, source }: StoredSchedule,
@@ -76,9 +77,17 @@ export class ScheduleReader {
     const sourced = source === "" ? 0 : view.lastSequenceOf(source);
     const staged = sourced > 0 && isStagedView(view) ? view.stagedAt(sourced) : null;
     if (staged !== null) {
-      return { headers: staged.headerBlock, body: staged.body };
+      return { headers: staged.headerBlock.slice(), body: staged.body.slice() };
     }
-    return this.#store.read(sourced || sequence, this.#view) ? this.#view : null;
+    if (!this.#store.read(sourced || sequence, this.#view)) {
+      return null;
+    }
+    // Slicing the block directly saves a view of each part.
+    const { bytes, headerStart, headerLength, bodyStart, bodyLength } = this.#view;
+    return {
+      headers: bytes.slice(headerStart, headerStart + headerLength),
+      body: bytes.slice(bodyStart, bodyStart + bodyLength),
+    };
   }
 
   /** The result and #view are valid until the next read. */

@@ -7,10 +7,11 @@ import { TextBytes } from "../../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import { parseGoTime } from "../../../formats/go-time.ts";
-import { withHeaders, withoutHeaders } from "../../../protocol/headers.ts";
+import { withHeaders } from "../../../protocol/headers.ts";
 import { deadlineNowNanos } from "../../deadline-time.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { attemptRead } from "../../store/unreadable.ts";
+import { copyLinesBut } from "../header-lines.ts";
 import { maxSkewMicros } from "../message-ages.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
@@ -34,9 +35,8 @@ const maxSleepMillis = 30_000;
 const unconfirmedSleepMillis = 250;
 /** The delay before retrying a firing that could not be stored. */
 const retryMicros = 5_000_000;
-/** Headers that belong to the schedule and are not copied to the messages it publishes. */
-const ownHeaders = new Set(["Nats-Msg-Id", "Nats-TTL", "Nats-Rollup"]);
-const ownHeaderPrefixes = ["Nats-Schedule", "Nats-Expected-"];
+/** Header lines that begin like this belong to the schedule, and are not copied to its messages. */
+const ownLines = ["Nats-Schedule", "Nats-Expected-", "Nats-Msg-Id:", "Nats-TTL:", "Nats-Rollup:"];
 
 export class ScheduleTable {
   readonly times: ScheduleTimes;
@@ -334,7 +334,7 @@ export class ScheduleTable {
   /** Builds the message to publish. Returns null if the schedule is no longer valid. */
   #drafted(schedule: StoredSchedule, dueMicros: number, now: bigint): MessageDraft | null {
     const { subject, spec, target, ttl, rollup } = schedule;
-    const next = nextText(spec, BigInt(dueMicros) * bigNanosPerMicro, now);
+    const next = nextText(spec, dueMicros, now);
     if (next === null || target === "") {
       return null;
     }
@@ -345,18 +345,19 @@ export class ScheduleTable {
     const added: [string, string][] = [
       ["Nats-Scheduler", subject],
       ["Nats-Schedule-Next", next],
-      ["Nats-TTL", ttl],
-      ["Nats-Rollup", rollup],
     ];
-    const block = withHeaders(
-      withoutHeaders(content.headers, isOwnHeader),
-      added.filter(([, value]) => value !== ""),
-    );
+    if (ttl !== "") {
+      added.push(["Nats-TTL", ttl]);
+    }
+    if (rollup !== "") {
+      added.push(["Nats-Rollup", rollup]);
+    }
+    const block = withHeaders(withoutOwnLines(content.headers), added);
     const draft = this.#draft;
     draft.clear();
     draft.subject = target;
     draft.setHeaders(block);
-    draft.setBody(content.body.slice());
+    draft.setBody(content.body);
     return draft;
   }
 
@@ -377,16 +378,17 @@ export class ScheduleTable {
 /**
  * Returns the value of Nats-Schedule-Next, or null if a repeating schedule has no further firing.
  */
-function nextText(spec: ScheduleSpec, lastNanos: bigint, now: bigint): string | null {
+function nextText(spec: ScheduleSpec, lastMicros: number, now: bigint): string | null {
   if (spec.kind === "at") {
     return endsSchedule;
   }
-  const next = nextFiring(spec, lastNanos, now);
+  const next = nextFiring(spec, BigInt(lastMicros) * bigNanosPerMicro, now);
   return next === null ? null : firingText(spec, next);
 }
 
-function isOwnHeader(key: string): boolean {
-  return ownHeaders.has(key) || ownHeaderPrefixes.some((prefix) => key.startsWith(prefix));
+function withoutOwnLines(block: Uint8Array): Uint8Array {
+  const kept = new Uint8Array(block.length);
+  return kept.slice(0, copyLinesBut(ownLines, block, 0, block.length, kept, 0));
 }
 
 /** Rounds up, so that a schedule never fires early. The result is positive. */

@@ -46,6 +46,8 @@ class Page {
   end = 0;
   /** The earliest attempt; NaN if it must be computed again. */
   #earliest = never;
+  /** No attempt is before this time, so a search can end at the first entry that has it. */
+  #lowerBound = never;
   /** True if a snapshot refers to `numbers`, which must then be copied before a change. */
   isShared = false;
 
@@ -56,11 +58,16 @@ class Page {
   get earliest(): number {
     if (Number.isNaN(this.#earliest)) {
       const { numbers, end } = this;
-      let found = 1;
-      for (let at = 1 + entryNumbers; at < end; at += entryNumbers) {
-        found = (numbers[at] ?? 0) < (numbers[found] ?? 0) ? at : found;
+      const lowerBound = this.#lowerBound;
+      let earliest = never;
+      for (let at = 1; at < end && earliest > lowerBound; at += entryNumbers) {
+        const attempt = numbers[at] ?? never;
+        if (attempt < earliest) {
+          earliest = attempt;
+        }
       }
-      this.#earliest = end === 0 ? never : (numbers[found] ?? never);
+      this.#earliest = earliest;
+      this.#lowerBound = earliest;
     }
     return this.#earliest;
   }
@@ -113,6 +120,7 @@ class Page {
     this.numbers[at + 1] = attempt;
     this.numbers[at + 2] = due;
     this.#earliest = Math.min(this.#earliest, attempt);
+    this.#lowerBound = Math.min(this.#lowerBound, attempt);
   }
 
   #copy(length: number): void {
