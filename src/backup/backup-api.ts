@@ -1,16 +1,22 @@
 // Sends the JetStream API requests of the backup commands, and repeats work that an election or a
 // restart has interrupted.
 
-import { backoffMillis } from "../base/backoff.ts";
-import { pushAll } from "../base/lists.ts";
+import { accepted } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
-import { utf8Bytes } from "../base/text.ts";
-import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request.ts";
+import {
+  type ApiFailure,
+  apiErrorCode,
+  isElectionError,
+  requestApi,
+} from "../client/api-request.ts";
 import {
   type ClientConnection,
   noRespondersError,
   timeoutError,
 } from "../client/client-connection.ts";
+import { JetStreamClient } from "../client/jetstream-client.ts";
+import { readPagedList } from "../client/paged-list.ts";
+import { RetryPeriod } from "../client/retry-period.ts";
 import {
   Fields,
   isJsonObject,
@@ -20,14 +26,8 @@ import {
 import { type BackupDeps, backupError } from "./backup-deps.ts";
 
 const timeoutMillis = 10_000;
-const retryMillis = { first: 100, max: 2000 };
 /** No attempt begins later than this after the first failure. */
 const maxRetryMillis = 10_000;
-const temporaryCodes: readonly (number | null)[] = [
-  apiErrorCode.unavailable,
-  apiErrorCode.notLeader,
-  apiErrorCode.restoredNameInUse,
-];
 
 /** A request or transfer has failed, but the connection and the directory are usable. */
 export class RequestError extends ServerError {
@@ -59,22 +59,21 @@ export interface BackupLogin {
 export class BackupApi {
   readonly deps: BackupDeps;
   readonly login: BackupLogin;
+  readonly #jetStream: JetStreamClient;
 
   constructor(deps: BackupDeps, login: BackupLogin) {
     this.deps = deps;
     this.login = login;
+    this.#jetStream = new JetStreamClient({
+      send: (request) => requestApi(login.client, request, parseRelayedObject),
+      prefix: login.prefix,
+      timeoutMillis,
+    });
   }
 
   /** Rejects with RequestError, or with another ServerError if the connection is closed. */
-  async request(
-    name: string,
-    body: JsonObject,
-    headers: Uint8Array = new Uint8Array(0),
-  ): Promise<JsonObject> {
-    const { client, prefix } = this.login;
-    const payload = utf8Bytes(JSON.stringify(body));
-    const request = { subject: `${prefix}.${name}`, payload, headers, timeoutMillis };
-    const reply = await requestApi(client, request, parseRelayedObject);
+  async request(name: string, body: JsonObject, headers?: Uint8Array): Promise<JsonObject> {
+    const reply = await this.#jetStream.requestOnce(name, body, headers);
     if (!reply.ok) {
       throw this.failure(reply.refusal);
     }
@@ -84,43 +83,38 @@ export class BackupApi {
   failure(failure: ApiFailure, isTemporary = false): ServerError {
     const { code, description } = failure;
     const isUnanswered = description === timeoutError || description === noRespondersError;
+    const mayPass = isElectionError(failure) || code === apiErrorCode.restoredNameInUse;
     return this.login.client.isClosed
       ? backupError(`the connection was lost: ${description}`)
-      : new RequestError(failure, isTemporary || isUnanswered || temporaryCodes.includes(code));
+      : new RequestError(failure, isTemporary || isUnanswered || mayPass);
   }
 
+  /** Repeats whole steps instead of requests, because each snapshot needs a new inbox. */
   async retrying<Value>(work: () => Promise<Value>): Promise<Value> {
-    const { clock, timers } = this.deps;
-    let endMillis: number | null = null;
-    for (let attempt = 0; ; attempt++) {
+    let period: RetryPeriod | null = null;
+    for (;;) {
       try {
         return await work();
       } catch (failure) {
-        endMillis ??= clock.monotonicMillis() + maxRetryMillis;
-        const isTemporary = failure instanceof RequestError && failure.isTemporary;
-        if (!isTemporary || clock.monotonicMillis() > endMillis) {
+        period ??= new RetryPeriod(this.deps, maxRetryMillis);
+        if (!(failure instanceof RequestError && failure.isTemporary) || period.isOver) {
           throw failure;
         }
+        await period.delay();
       }
-      const millis = backoffMillis(retryMillis.first, retryMillis.max, attempt);
-      await new Promise<void>((resolve) => timers.after(millis, resolve));
     }
   }
 
-  /** Lists again if the number of streams changes between two pages, because one may be skipped. */
   listStreams(): Promise<readonly ListedStream[]> {
     return this.retrying(async () => {
-      const streams: ListedStream[] = [];
-      for (let total: number | null = null; streams.length < (total ?? 1);) {
-        const page = new Fields(await this.request("STREAM.LIST", { offset: streams.length }));
-        const listed = streamsIn(page);
-        total ??= page.number("total", 0);
-        if (total !== page.number("total", 0) || (listed.length === 0 && total > 0)) {
-          throw this.failure({ code: null, description: "the list of streams is changing" }, true);
-        }
-        pushAll(streams, listed);
+      const streams = await readPagedList(
+        async (offset) => accepted(new Fields(await this.request("STREAM.LIST", { offset }))),
+        (page) => streamsIn(page).map((stream) => [stream.name, stream] as const),
+      );
+      if (!streams.ok) {
+        throw this.failure(streams.refusal, true);
       }
-      return [...new Map(streams.map((stream) => [stream.name, stream])).values()];
+      return streams.value;
     });
   }
 

@@ -2,9 +2,9 @@
 // queue and reads all consumers, and only then takes each stream's last increment. A job that a
 // saved consumer has finished is thus in the next stream, and any other job is still in its own.
 
-import { Semaphore } from "../base/semaphore.ts";
 import { fieldsIn } from "../client/account-survey.ts";
 import { apiErrorCode } from "../client/api-request.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
 import { type BackupApi, type ListedStream, RequestError } from "./backup-api.ts";
 import { backupError, DamagedFileError } from "./backup-deps.ts";
 import type { BackupDirectory, Point } from "./backup-directory.ts";
@@ -205,27 +205,22 @@ class PointCreation {
     maxRunning: number,
     work: (stream: ListedStream) => Promise<void>,
   ): Promise<void> {
-    const slots = new Semaphore(maxRunning);
-    const fatal: unknown[] = [];
-    const attempt = async (stream: ListedStream): Promise<void> => {
+    await eachConcurrently(streams, maxRunning, async (stream) => {
       try {
-        if (fatal.length === 0 && !this.#failures.has(stream.name)) {
+        if (!this.#failures.has(stream.name)) {
           await work(stream);
         }
       } catch (failure) {
         if (!(failure instanceof RequestError)) {
-          fatal.push(failure);
-        } else if (failure.apiCode === apiErrorCode.noStream && this.#selection.length === 0) {
+          throw failure;
+        }
+        if (failure.apiCode === apiErrorCode.noStream && this.#selection.length === 0) {
           this.#saved.delete(stream.name);
         } else {
           this.#failures.set(stream.name, failure.message);
         }
       }
-    };
-    await Promise.all(streams.map((stream) => slots.run(() => attempt(stream))));
-    if (fatal.length > 0) {
-      throw fatal[0];
-    }
+    });
   }
 }
 

@@ -45,6 +45,7 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const client: Requester = {
     request: (request) => login.client.request(request),
     pause: (millis) => new Promise<void>((resolve) => deps.host.timers.after(millis, resolve)),
+    retries: { host: deps.host, onSilence: "resend" },
   };
   const reconciler = new Reconciler(client, login.prefix, false);
   const comparisons = await reconciler.compare(assets);

@@ -12,9 +12,8 @@ import { prunePoints } from "../backup/point-pruning.ts";
 import { type RestoreOutcome, restorePoint } from "../backup/point-restore.ts";
 import { verifyPoints } from "../backup/point-verification.ts";
 import { plural } from "../base/plural.ts";
-import { bigNanosPerMilli } from "../base/time-units.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
-import { parseGoDuration, parseGoTime } from "../formats/go-time.ts";
+import { parseAgeMillis, parseTimeMillis } from "../formats/age.ts";
 import { logIn } from "./client-login.ts";
 import {
   type Command,
@@ -30,7 +29,6 @@ import type { Flag } from "./flag-scanner.ts";
 import { loginFlags } from "./login-settings.ts";
 
 const progressMillis = 2000;
-const millisPerDay = 86_400_000;
 const maxReplicas = 5;
 const streamNameForm = /^[^\s\p{Cc}.*>/\\]+$/u;
 
@@ -63,7 +61,13 @@ list, verify and prune need no server.`,
     create: [streamsFlag],
     list: [],
     verify: [],
-    prune: [{ names: ["keep"], value: "AGE", help: "keep the points of this period, such as 14d" }],
+    prune: [
+      {
+        names: ["keep"],
+        value: "AGE",
+        help: "keep the points of this period, such as 4w or 1d12h",
+      },
+    ],
     restore: [
       atFlag,
       {
@@ -219,7 +223,7 @@ function verify(line: CommandLine, out: Output): object {
 
 function prune(line: CommandLine, out: Output, { host }: CommandDeps): object {
   const [root = ""] = operands(line, "DIR");
-  const keptMillis = ageMillisOf(line.flags.get("keep") ?? "");
+  const keptMillis = parseAgeMillis(line.flags.get("keep") ?? "");
   requireUsage(keptMillis !== null, "prune needs --keep with an age, such as 14d or 36h");
   using directory = new BackupDirectory(out.backupDeps, root, "update");
   const { removed, kept, freedBytes } = prunePoints(
@@ -316,25 +320,12 @@ function timeMillisOf({ flags }: CommandLine, { host }: CommandDeps): number | n
   if (text === undefined) {
     return null;
   }
-  const nanos = parseGoTime(text);
-  if (nanos !== null) {
-    return Number(nanos / bigNanosPerMilli);
-  }
-  const ageMillis = ageMillisOf(text);
+  const millis = parseTimeMillis(text, host.clock.wallMillis());
   requireUsage(
-    ageMillis !== null,
+    millis !== null,
     "--at takes a time with its zone, such as 2027-01-05T09:30:00Z, or an age, such as 2h",
   );
-  return host.clock.wallMillis() - ageMillis;
-}
-
-/** Accepts a Go duration, or a number of days. */
-function ageMillisOf(text: string): number | null {
-  if (/^\d{1,6}d$/.test(text)) {
-    return Number.parseInt(text, 10) * millisPerDay;
-  }
-  const nanos = parseGoDuration(text);
-  return nanos === null || nanos < 0n ? null : Number(nanos / bigNanosPerMilli);
+  return millis;
 }
 
 function pointText(point: Point, { streams, selected, consistent, missing }: Manifest): string {

@@ -47,12 +47,8 @@ interface Selection {
 async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const selection = selectionOf(line);
   using login = await logIn(deps.host, line.flags);
-  const letters = new DeadLetterStream(
-    login.client,
-    deps.host.clock,
-    selection.stream,
-    login.prefix,
-  );
+  const retries = { host: deps.host, onSilence: "resend" } as const;
+  const letters = new DeadLetterStream(login.client, selection.stream, login.prefix, retries);
   return (await applyTo(selection, letters, deps)) ? 0 : 1;
 }
 

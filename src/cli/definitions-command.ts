@@ -29,7 +29,8 @@ async function run({ words: streams, flags }: CommandLine, deps: CommandDeps): P
   }
   using login = await logIn(deps.host, flags);
   const query = { prefix: login.prefix, streams, consumer: "" };
-  const exported = await exportDefinitions(login.client, query);
+  const retries = { host: deps.host, onSilence: "resend" } as const;
+  const exported = await exportDefinitions(login.client, query, retries);
   if (!exported.ok) {
     deps.fail(printable(withJetStreamAdvice(exported.refusal)));
     return 1;

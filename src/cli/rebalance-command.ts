@@ -2,9 +2,9 @@
 // cluster, and carries them out.
 
 import { plural } from "../base/plural.ts";
-import { type Result, refused } from "../base/result.ts";
-import { utf8Bytes } from "../base/text.ts";
-import { requestApi } from "../client/api-request.ts";
+import { apiErrorCode, requestApi } from "../client/api-request.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
+import { JetStreamClient } from "../client/jetstream-client.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
 import { type Login, logIn } from "./client-login.ts";
@@ -38,7 +38,7 @@ export const rebalanceCommand: Command = {
 };
 
 const maxParallel = 16;
-const requestMillis = 8000;
+const timeoutMillis = 8000;
 const pollMillis = 200;
 /** A move that takes longer is reported at this interval. */
 const reportMillis = 10_000;
@@ -46,6 +46,10 @@ const reportMillis = 10_000;
 const maxUnseenMillis = 30_000;
 /** A plan is bounded and moves one replica of each stream, so several may be needed. */
 const maxPlans = 100;
+const startedCodes: readonly (number | null)[] = [
+  apiErrorCode.reconfiguring,
+  apiErrorCode.peerNotMember,
+];
 
 interface Move {
   readonly account: string;
@@ -65,21 +69,30 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
 class Rebalance {
   readonly #host: Host;
   readonly #login: Login;
+  readonly #jetStream: JetStreamClient;
   readonly #output: CommandOutput;
 
   constructor(host: Host, login: Login, output: CommandOutput) {
     this.#host = host;
     this.#login = login;
     this.#output = output;
+    this.#jetStream = new JetStreamClient({
+      send: (request) => requestApi(login.client, request),
+      prefix: `${login.prefix}.SERVER.REBALANCE`,
+      timeoutMillis,
+      retries: { host, onSilence: "resend" },
+    });
   }
 
   async run(applies: boolean, parallel: number): Promise<boolean> {
     const { print, fail } = this.#output;
     for (let plans = 0; plans < maxPlans; plans++) {
-      const reply = await this.#request("PLAN");
+      const reply = await this.#jetStream.request("PLAN", {});
       if (!reply.ok) {
         const needs = "a user of the system account, and a cluster whose meta leader supports it";
-        fail(printable(`cannot get a plan: ${reply.refusal}; this command needs ${needs}`));
+        fail(
+          printable(`cannot get a plan: ${reply.refusal.description}; this command needs ${needs}`),
+        );
         return false;
       }
       const moves = movesIn(reply.value);
@@ -100,38 +113,43 @@ class Rebalance {
 
   /** Returns false if any move failed. */
   async #carryOut(moves: readonly Move[], parallel: number): Promise<boolean> {
-    const left = moves.values();
     let finished = 0;
-    let failed = 0;
-    const work = async (): Promise<void> => {
-      for (const move of left) {
-        const error = await this.#move(move);
-        const step = `[${++finished}/${moves.length}] ${describe(move)}`;
-        if (error === null) {
-          this.#output.print(`${step}: moved\n`);
-        } else {
-          failed++;
-          this.#output.fail(printable(`${step}: ${error}`));
-        }
+    const errors = await eachConcurrently(moves, parallel, async (move) => {
+      const error = await this.#move(move);
+      const step = `[${++finished}/${moves.length}] ${describe(move)}`;
+      if (error === null) {
+        this.#output.print(`${step}: moved\n`);
+      } else {
+        this.#output.fail(printable(`${step}: ${error}`));
       }
-    };
-    await Promise.all(Array.from({ length: parallel }, work));
-    return failed === 0;
+      return error;
+    });
+    return errors.every((error) => error === null);
   }
 
   /** Returns null once the move is complete, or else the error. */
   async #move(move: Move): Promise<string | null> {
-    const { clock, timers } = this.#host;
     const { account, stream, from, to } = move;
-    const started = await this.#request(`MOVE.${account}.${stream}`, { from, to });
-    if (!started.ok) {
-      return started.refusal;
+    const started = await this.#jetStream.request(`MOVE.${account}.${stream}`, { from, to });
+    if (started.ok) {
+      return await this.#follow(move, "the move was cancelled");
     }
+    // The server refuses a repeated request if an earlier copy has started or completed the move.
+    const { code, description, isRepeated } = started.refusal;
+    return isRepeated && startedCodes.includes(code)
+      ? await this.#follow(move, description)
+      : description;
+  }
+
+  /** Returns null once the move is complete, or `unseenError` if the cluster does not show it. */
+  async #follow(move: Move, unseenError: string): Promise<string | null> {
+    const { clock, timers } = this.#host;
+    const { account, stream, to } = move;
     const startedAt = clock.monotonicMillis();
     let [seenAt, reportedAt] = [startedAt, startedAt];
     for (;;) {
       await new Promise<void>((resolve) => timers.after(pollMillis, resolve));
-      const reply = await this.#request(`PROGRESS.${account}.${stream}`);
+      const reply = await this.#jetStream.requestOnce(`PROGRESS.${account}.${stream}`, {});
       const { servers, moving } = reply.ok ? reply.value : {};
       const now = clock.monotonicMillis();
       seenAt = Array.isArray(servers) && servers.includes(to) ? now : seenAt;
@@ -139,7 +157,7 @@ class Rebalance {
         return null;
       }
       if (now - seenAt > maxUnseenMillis || this.#login.client.isClosed) {
-        return reply.ok ? "the move was cancelled" : reply.refusal;
+        return reply.ok ? unseenError : reply.refusal.description;
       }
       if (now - reportedAt >= reportMillis) {
         reportedAt = now;
@@ -147,16 +165,6 @@ class Rebalance {
         this.#output.print(`${describe(move)}: still copying after ${seconds} s\n`);
       }
     }
-  }
-
-  async #request(name: string, body: JsonObject = {}): Promise<Result<JsonObject, string>> {
-    const { client, prefix } = this.#login;
-    const reply = await requestApi(client, {
-      subject: `${prefix}.SERVER.REBALANCE.${name}`,
-      payload: utf8Bytes(JSON.stringify(body)),
-      timeoutMillis: requestMillis,
-    });
-    return reply.ok ? reply : refused(reply.refusal.description);
   }
 }
 

@@ -5,8 +5,15 @@
 import { plural } from "../base/plural.ts";
 import { messageOf } from "../base/server-error.ts";
 import { utf8Bytes } from "../base/text.ts";
-import { apiErrorCode, requestApi } from "../client/api-request.ts";
-import { protocolWord } from "../client/client-connection.ts";
+import {
+  type ApiFailure,
+  type ApiReply,
+  apiErrorCode,
+  isElectionError,
+  requestApi,
+} from "../client/api-request.ts";
+import { protocolWord, type Request } from "../client/client-connection.ts";
+import { JetStreamClient } from "../client/jetstream-client.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
@@ -92,19 +99,24 @@ interface Task {
 
 /**
  * Sends a request below the API's prefix. Rejects with a Refusal, or with another error if the
- * server is unreachable.
+ * server is unreachable. It is repeated after an election, unless it is sent "once".
  */
-type Ask = (subject: string, body: object) => Promise<Fields>;
+type Ask = (subject: string, body: object, times?: "once") => Promise<Fields>;
 type Print = (text: string) => void;
 
 /** A request about one stream has failed. */
 class Refusal extends Error {
-  readonly errCode: number;
+  /** Null unless the server has refused the request. */
+  readonly response: ApiFailure | null;
 
-  constructor(message: string, errCode = 0) {
+  constructor(message: string, response: ApiFailure | null = null) {
     super(message);
-    this.errCode = errCode;
+    this.response = response;
   }
+}
+
+function responseIn(failure: unknown): ApiFailure | null {
+  return failure instanceof Refusal ? failure.response : null;
 }
 
 async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
@@ -143,29 +155,41 @@ function isStreamName(name: string): boolean {
   return protocolWord.test(name) && !/[.*>]/.test(name);
 }
 
-function askerOf({ client, prefix }: Login, { timers }: Host): Ask {
-  return async (subject, body) => {
-    const request = {
-      subject: `${prefix}.${subject}`,
-      payload: utf8Bytes(JSON.stringify(body)),
-      timeoutMillis,
-    };
-    const unknown = Promise.withResolvers<never>();
-    // A server rejects a malformed request without asking the bucket.
-    const probe = async (): Promise<void> => {
-      const malformed = { ...request, payload: utf8Bytes("{"), timeoutMillis: probeMillis };
-      if (!(await client.request(malformed)).ok) {
-        unknown.reject(new Error("no reply: the server may run a release without this command"));
-      }
-    };
-    using _timer = timers.after(probeMillis, () => void probe());
-    const reply = await Promise.race([requestApi(client, request), unknown.promise]);
+function askerOf(login: Login, host: Host): Ask {
+  const jetStream = new JetStreamClient({
+    send: (request) => sendWithProbe(login, host, request),
+    prefix: login.prefix,
+    timeoutMillis,
+    retries: { host, onSilence: "wait" },
+  });
+  return async (subject, body, times) => {
+    const reply = await (times === "once"
+      ? jetStream.requestOnce(subject, body)
+      : jetStream.request(subject, body));
     if (!reply.ok) {
-      const { description, code } = reply.refusal;
-      throw code === null ? new Error(description) : new Refusal(description, code);
+      throw reply.refusal.code === null
+        ? new Error(reply.refusal.description)
+        : new Refusal(reply.refusal.description, reply.refusal);
     }
     return new Fields(reply.value);
   };
+}
+
+async function sendWithProbe(
+  { client }: Login,
+  { timers }: Host,
+  request: Request,
+): Promise<ApiReply> {
+  const unknown = Promise.withResolvers<never>();
+  // A server rejects a malformed request without asking the bucket.
+  const probe = async (): Promise<void> => {
+    const malformed = { ...request, payload: utf8Bytes("{"), timeoutMillis: probeMillis };
+    if (!(await client.request(malformed)).ok) {
+      unknown.reject(new Error("no reply: the server may run a release without this command"));
+    }
+  };
+  using _timer = timers.after(probeMillis, () => void probe());
+  return await Promise.race([requestApi(client, request), unknown.promise]);
 }
 
 interface Listing {
@@ -293,7 +317,7 @@ async function restoreMissing(
     throw new Refusal("that is not a valid name");
   }
   const running = await ask(`STREAM.INFO.${stream}`, {}).catch((failure: unknown) => {
-    if (failure instanceof Refusal && failure.errCode === apiErrorCode.noStream) {
+    if (responseIn(failure)?.code === apiErrorCode.noStream) {
       return null;
     }
     throw failure;
@@ -333,7 +357,7 @@ async function restoreOne(
 ): Promise<void> {
   const name = flags.get("as") ?? stream;
   const subject = `STREAM.TIER.RESTORE.${name}`;
-  let status = await ask(subject, {
+  let status = await beginRestore(name, ask, {
     copy,
     from: name === stream ? undefined : stream,
     subjects: flags.get("subjects")?.split(","),
@@ -341,9 +365,6 @@ async function restoreOne(
     num_replicas: Number(flags.get("replicas") ?? 0),
     no_placement: flags.has("no-placement"),
     skip_damaged: flags.has("skip-damaged"),
-  }).catch((failure: unknown) => {
-    const isOverlap = failure instanceof Refusal && failure.errCode === apiErrorCode.subjectOverlap;
-    throw isOverlap ? new Refusal(`${failure.message}; choose others with --subjects`) : failure;
   });
   let reported = 0;
   while (!status.boolean("done", false)) {
@@ -379,6 +400,25 @@ async function restoreOne(
 }
 
 /**
+ * The request is sent once, because a second restore would run beside the first. The lookup before
+ * it waits for an election that is in progress.
+ */
+async function beginRestore(name: string, ask: Ask, body: object): Promise<Fields> {
+  await ask(`STREAM.INFO.${name}`, {}).catch(() => null);
+  return await ask(`STREAM.TIER.RESTORE.${name}`, body, "once").catch((failure: unknown) => {
+    const response = responseIn(failure);
+    if (response?.code === apiErrorCode.subjectOverlap) {
+      throw new Refusal(`${response.description}; choose others with --subjects`);
+    }
+    if (response !== null && isElectionError(response)) {
+      const advice = "the restore may have begun; unless the stream appears, restore it again";
+      throw new Refusal(`${response.description}; ${advice}`);
+    }
+    throw failure;
+  });
+}
+
+/**
  * A running original may have messages that are not uploaded yet. The restore is complete even if
  * the original does not reply.
  */
@@ -401,6 +441,12 @@ async function release({ stream, flags }: Task, ask: Ask, { print }: CommandOutp
   await ask(`STREAM.TIER.RELEASE.${stream}`, {
     copy: flags.get("copy"),
     force: flags.has("force"),
+  }).catch((failure: unknown) => {
+    const response = responseIn(failure);
+    // A mistyped ID gets the same error, so it does not confirm the release.
+    throw response?.isRepeated && response.code === apiErrorCode.noStream
+      ? new Refusal(`${response.description}; an earlier attempt may have released it`)
+      : failure;
   });
   print("the copy is released; the server deletes it from the bucket in the background\n");
 }

@@ -3,7 +3,7 @@
 // would remove messages from work queues and interest streams.
 
 import { utf8Text } from "../base/bytes.ts";
-import { pushAll } from "../base/lists.ts";
+import type { Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
 import { utf8Bytes } from "../base/text.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
@@ -11,13 +11,12 @@ import { parseGoDuration, parseGoTime } from "../formats/go-time.ts";
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
 import { headerValue } from "../protocol/headers.ts";
-import { apiErrorCode, requestApi } from "./api-request.ts";
-import { type ClientConnection, timeoutError } from "./client-connection.ts";
+import { type ApiFailure, apiErrorCode, requestApi } from "./api-request.ts";
+import type { ClientConnection } from "./client-connection.ts";
+import { JetStreamClient } from "./jetstream-client.ts";
 import { extensionHeaders } from "./midge-extension.ts";
 
 const timeoutMillis = 5000;
-const maxAttempts = 5;
-const retryMillis = 1000;
 /** Servers answer a request to all of them within this time. */
 const gatherMillis = 2000;
 const maxConcurrentReads = 16;
@@ -62,19 +61,26 @@ export interface SurveyedCluster {
   readonly accountsWithStreams: readonly string[];
 }
 
-export type SurveyDeps = Pick<Host, "timers" | "crypto">;
+export type SurveyDeps = Pick<Host, "clock" | "timers" | "crypto">;
 
 /** The methods reject with ServerError. */
 export class AccountSurvey {
   readonly #deps: SurveyDeps;
   readonly #client: ClientConnection;
   readonly #prefix: string;
+  readonly #jetStream: JetStreamClient;
 
   /** `prefix` is the JetStream API prefix. */
   constructor(deps: SurveyDeps, client: ClientConnection, prefix: string) {
     this.#deps = deps;
     this.#client = client;
     this.#prefix = prefix;
+    this.#jetStream = new JetStreamClient({
+      send: (request) => requestApi(client, request),
+      prefix,
+      timeoutMillis,
+      retries: { host: deps, onSilence: "repeat" },
+    });
   }
 
   /** For servers that do not name the account at login. Returns "" before nats-server 2.10. */
@@ -107,19 +113,21 @@ export class AccountSurvey {
   async streamNames(): Promise<{ streams: readonly string[]; domain: string } | null> {
     const tolerated = apiErrorCode.notEnabled;
     // nats-server does not respond in the system account if a leaf node extends its JetStream.
-    const info = await this.#api("INFO", null, tolerated, 1).catch(async () =>
-      (await this.cluster()) === null ? this.#api("INFO", null, tolerated) : null,
-    );
-    return info === null || info.has("error")
+    const first = await this.#jetStream.requestOnce("INFO");
+    if (!first.ok && (first.refusal.code === tolerated || (await this.cluster()) !== null)) {
+      return null;
+    }
+    const info = first.ok ? new Fields(first.value) : await this.#api("INFO", null, tolerated);
+    return info.has("error")
       ? null
       : {
-          streams: await this.#names("STREAM.NAMES", "streams"),
+          streams: this.#valueOf("STREAM.NAMES", await this.#jetStream.streamNames()),
           domain: info.string("domain", ""),
         };
   }
 
-  consumerNames(stream: string): Promise<readonly string[]> {
-    return this.#names(`CONSUMER.NAMES.${stream}`, "consumers");
+  async consumerNames(stream: string): Promise<readonly string[]> {
+    return this.#valueOf(`CONSUMER.NAMES.${stream}`, await this.#jetStream.consumerNames(stream));
   }
 
   async stream(name: string): Promise<SurveyedStream> {
@@ -237,44 +245,20 @@ export class AccountSurvey {
     return { found, next: end };
   }
 
-  async #names(subject: string, key: string): Promise<readonly string[]> {
-    const names: string[] = [];
-    for (;;) {
-      const reply = await this.#api(subject, { offset: names.length });
-      const page = reply.strings(key);
-      pushAll(names, page);
-      if (page.length === 0 || names.length >= reply.number("total", 0)) {
-        return [...new Set(names)].sort();
-      }
-    }
+  /** An error with the code `tolerated` is returned like any reply. */
+  async #api(name: string, body: JsonObject | null, tolerated = 0): Promise<Fields> {
+    // The origin of a migration serves its messages only with these headers.
+    const headers = name.startsWith("STREAM.MSG.GET.") ? extensionHeaders : undefined;
+    const reply = await this.#jetStream.request(name, body, { headers });
+    const isTolerated = !reply.ok && reply.refusal.code === tolerated;
+    return new Fields(isTolerated ? { error: reply.refusal } : this.#valueOf(name, reply));
   }
 
-  /**
-   * Repeats the request while there is no leader for it. An error with the code `tolerated` is
-   * returned like any reply.
-   */
-  async #api(
-    name: string,
-    body: JsonObject | null,
-    tolerated = 0,
-    attempts = maxAttempts,
-  ): Promise<Fields> {
-    const subject = `${this.#prefix}.${name}`;
-    const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
-    // The origin of a migration serves its messages only with these headers.
-    const headers = name.startsWith("STREAM.MSG.GET.") ? extensionHeaders : new Uint8Array(0);
-    for (let attempt = 1; ; attempt++) {
-      const reply = await requestApi(this.#client, { subject, payload, headers, timeoutMillis });
-      if (reply.ok || reply.refusal.code === tolerated) {
-        return new Fields(reply.ok ? reply.value : { error: reply.refusal });
-      }
-      const { code, description } = reply.refusal;
-      const isTemporary = code === apiErrorCode.unavailable || description === timeoutError;
-      if (attempt === attempts || !isTemporary) {
-        throw new ServerError("verify", `${subject}: ${description}`);
-      }
-      await new Promise<void>((resolve) => this.#deps.timers.after(retryMillis, resolve));
+  #valueOf<Value>(name: string, reply: Result<Value, ApiFailure>): Value {
+    if (!reply.ok) {
+      throw new ServerError("verify", `${this.#prefix}.${name}: ${reply.refusal.description}`);
     }
+    return reply.value;
   }
 
   /** Returns no replies if the account may not make the request. */

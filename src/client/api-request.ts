@@ -18,6 +18,7 @@ export const apiErrorCode = {
   mirrorSetupFailed: 10_029,
   noMessage: 10_037,
   notEnabled: 10_039,
+  peerNotMember: 10_040,
   sourceSetupFailed: 10_045,
   insufficientStorage: 10_047,
   streamNameInUse: 10_058,
@@ -31,12 +32,22 @@ export const apiErrorCode = {
   restoredNameInUse: 10_130,
   consumerExists: 10_148,
   incrementMissing: 10_169,
+  reconfiguring: 10_226,
 } as const;
 
 export interface ApiFailure {
   /** The response's `err_code`; null if it has none, or if there was no valid response. */
   readonly code: number | null;
   readonly description: string;
+  /** The request was sent more than once, so an earlier copy may have taken effect. */
+  readonly isRepeated?: boolean;
+}
+
+export type ApiReply = Result<JsonObject, ApiFailure>;
+
+/** The cluster had no leader for the request, or lost it. The request may have taken effect. */
+export function isElectionError({ code }: ApiFailure): boolean {
+  return code === apiErrorCode.unavailable || code === apiErrorCode.notLeader;
 }
 
 /** Also suits a publish to a stream, whose acknowledgement reports an error in the same way. */
@@ -44,7 +55,7 @@ export async function requestApi(
   client: Pick<ClientConnection, "request">,
   request: Request,
   parse: typeof parseJsonObject = parseJsonObject,
-): Promise<Result<JsonObject, ApiFailure>> {
+): Promise<ApiReply> {
   const outcome = await client.request(request);
   if (!outcome.ok) {
     return refused({ code: null, description: outcome.refusal });

@@ -81,6 +81,8 @@ export interface Request extends Publication {
   readonly isForAll?: boolean;
   /** The replies with other payloads are ignored. */
   readonly accepts?: (payload: Uint8Array) => boolean;
+  /** Sends an idempotent request again at this interval. The first reply to any copy counts. */
+  readonly resend?: { readonly millis: number; onResend(): void };
 }
 
 export interface Joined {
@@ -180,11 +182,21 @@ export class ClientConnection {
     const { promise, resolve } = Promise.withResolvers<Outcome>();
     this.#next += 1;
     const reply = `${this.#inbox}${this.#next}`;
-    const { subject, timeoutMillis, isForAll = false, accepts } = wanted;
+    const { subject, timeoutMillis, isForAll = false, accepts, resend } = wanted;
     const answers: Answer[] = [];
-    const pending: Pending = { subject, answers, isForAll, accepts, finish: resolve };
+    const resending =
+      resend &&
+      this.#deps.timers.every(resend.millis, () => {
+        resend.onResend();
+        this.#publish(wanted, reply);
+      });
+    const finish = (outcome: Outcome): void => {
+      resending?.[Symbol.dispose]();
+      resolve(outcome);
+    };
+    const pending: Pending = { subject, answers, isForAll, accepts, finish };
     this.#pending.add(reply, pending, this.#deps.timers, timeoutMillis, () =>
-      resolve(answers.length > 0 ? accepted(answers) : refused(timeoutError)),
+      finish(answers.length > 0 ? accepted(answers) : refused(timeoutError)),
     );
     this.#publish(wanted, reply);
     return promise;

@@ -1,23 +1,16 @@
 // Lists, resends and discards the dead letters in a stream, through the ordinary JetStream API.
 
 import { accepted, type Result, refused } from "../base/result.ts";
-import { utf8Bytes } from "../base/text.ts";
 import { Fields } from "../formats/json-fields.ts";
-import type { Clock } from "../ports/clock.ts";
 import { deadLetterHeaderPrefix, resentIdPrefix } from "../protocol/dead-letter-marks.ts";
 import { headerValue, withOnlyHeader, withoutHeaders } from "../protocol/headers.ts";
-import { requestApi } from "./api-request.ts";
+import { apiErrorCode, requestApi } from "./api-request.ts";
 import { type ClientConnection, timeoutError } from "./client-connection.ts";
+import { JetStreamClient, type RetryPolicy } from "./jetstream-client.ts";
 import { isServerSubject, publishToStream } from "./republish.ts";
-import {
-  defaultQuery,
-  type StoredMessage,
-  StoredMessages,
-  wholeMessage,
-} from "./stored-messages.ts";
+import { defaultQuery, messageIn, type StoredMessage } from "./stored-messages.ts";
 
 const timeoutMillis = 5000;
-const pageSize = 100;
 
 export interface DeadLetter {
   /** The sequence in the dead letter stream. */
@@ -36,21 +29,24 @@ type Client = Pick<ClientConnection, "request">;
 
 export class DeadLetterStream {
   readonly #client: Client;
-  readonly #clock: Pick<Clock, "monotonicMillis">;
+  readonly #jetStream: JetStreamClient;
   readonly #stream: string;
-  readonly #prefix: string;
 
   /** `prefix` is the JetStream API prefix. */
   constructor(
     client: Client,
-    clock: Pick<Clock, "monotonicMillis">,
     stream: string,
     prefix: string = defaultQuery.prefix,
+    retries?: RetryPolicy,
   ) {
     this.#client = client;
-    this.#clock = clock;
     this.#stream = stream;
-    this.#prefix = prefix;
+    this.#jetStream = new JetStreamClient({
+      send: (request) => requestApi(client, request),
+      prefix,
+      timeoutMillis,
+      retries,
+    });
   }
 
   /**
@@ -62,20 +58,24 @@ export class DeadLetterStream {
     subject: string,
     visit: (letter: DeadLetter) => Promise<void> | void,
   ): Promise<string | null> {
-    const info = await this.#api("INFO", {});
+    const info = await this.#jetStream.request(`STREAM.INFO.${this.#stream}`, {});
     if (!info.ok) {
-      return info.refusal;
+      return info.refusal.description;
     }
-    const last = new Fields(info.value.object("state") ?? {}).integer("last_seq", 0);
+    const last = new Fields(new Fields(info.value).object("state") ?? {}).integer("last_seq", 0);
     for (let from = 1; from <= last;) {
-      const page = await this.#read({ subject, from, count: pageSize });
-      if (!page.ok) {
-        return page.refusal;
+      const next = await this.#next(from, subject);
+      if (!next.ok) {
+        return next.refusal;
       }
-      for (const letter of page.value.filter(({ seq }) => seq <= last).map(deadLetterOf)) {
-        await (letter === null ? undefined : visit(letter));
+      if (next.value === null || next.value.seq > last) {
+        break;
       }
-      from = (page.value.at(-1)?.seq ?? last) + 1;
+      const letter = deadLetterOf(next.value);
+      if (letter !== null) {
+        await visit(letter);
+      }
+      from = next.value.seq + 1;
     }
     return null;
   }
@@ -99,6 +99,8 @@ export class DeadLetterStream {
     // The ID makes a retry harmless, and an interest stream reject the message instead of dropping
     // it. It differs from the dead letter's, because one stream may contain both messages.
     const id = `${resentIdPrefix}${this.#stream}.${sequence}.${message.time}`;
+    // The publish is sent once: subscribers would receive each copy, and so would a stream with a
+    // short duplicate window.
     const stored = await publishToStream(this.#client, {
       subject: letter.subject,
       headers: withOnlyHeader(own, "Nats-Msg-Id", id),
@@ -121,34 +123,39 @@ export class DeadLetterStream {
   async #find(
     sequence: number,
   ): Promise<Result<{ message: StoredMessage; letter: DeadLetter }, string>> {
-    const found = await wholeMessage(this.#client, this.#clock, {
-      stream: this.#stream,
-      prefix: this.#prefix,
-      from: sequence,
-    });
+    const found = await this.#next(sequence);
     if (!found.ok) {
       return found;
     }
     const message = found.value;
+    if (message?.seq !== sequence) {
+      return refused("no message found");
+    }
     const letter = deadLetterOf(message);
     return letter === null ? refused("it is not a dead letter") : accepted({ message, letter });
   }
 
-  #read(query: Partial<typeof defaultQuery>): ReturnType<StoredMessages["read"]> {
-    const wanted = { ...defaultQuery, ...query, stream: this.#stream, prefix: this.#prefix };
-    return new StoredMessages(this.#client, this.#clock, wanted).read();
+  /** The first message on `subject` from this sequence on, or null if there is none. */
+  async #next(seq: number, subject = ""): Promise<Result<StoredMessage | null, string>> {
+    const body = { seq, next_by_subj: subject || ">" };
+    const reply = await this.#jetStream.request(`STREAM.MSG.GET.${this.#stream}`, body);
+    if (reply.ok) {
+      return messageIn(reply.value);
+    }
+    const { code, description } = reply.refusal;
+    return code === apiErrorCode.noMessage ? accepted(null) : refused(description);
   }
 
-  async #delete(sequence: number): Promise<string | null> {
-    const deleted = await this.#api("MSG.DELETE", { seq: sequence, no_erase: true });
-    return deleted.ok ? null : deleted.refusal;
-  }
-
-  async #api(operation: string, body: object): Promise<Result<Fields, string>> {
-    const subject = `${this.#prefix}.STREAM.${operation}.${this.#stream}`;
-    const payload = utf8Bytes(JSON.stringify(body));
-    const reply = await requestApi(this.#client, { subject, payload, timeoutMillis });
-    return reply.ok ? accepted(new Fields(reply.value)) : refused(reply.refusal.description);
+  async #delete(seq: number): Promise<string | null> {
+    const body = { seq, no_erase: true };
+    const deleted = await this.#jetStream.request(`STREAM.MSG.DELETE.${this.#stream}`, body);
+    if (deleted.ok) {
+      return null;
+    }
+    // A repeated request fails if an earlier copy has deleted the message.
+    const { code, description, isRepeated } = deleted.refusal;
+    const next = isRepeated && code !== null ? await this.#next(seq) : null;
+    return next?.ok && next.value?.seq !== seq ? null : description;
   }
 }
 

@@ -298,7 +298,7 @@ export class StoredMessages {
       );
       const reply = await requestApi(this.#client, { subject, payload, timeoutMillis });
       if (reply.ok) {
-        return this.#messageIn(reply.value);
+        return messageIn(reply.value);
       }
       const { code, description } = reply.refusal;
       if (description !== timeoutError || this.#isOver) {
@@ -306,24 +306,25 @@ export class StoredMessages {
       }
     }
   }
+}
 
-  #messageIn({ message }: JsonObject): Found {
-    if (!isJsonObject(message)) {
-      return refused("the response contains no message");
-    }
-    const fields = new Fields(message);
-    const data = fields.string("data", "");
-    const stored = {
-      seq: fields.number("seq", 0),
-      subject: fields.string("subject", ""),
-      time: fields.string("time", ""),
-      headers: fields.string("hdrs", ""),
-      data,
-      size: Math.floor((trimEnd(data, "=").length * 3) / 4),
-      isTruncated: false,
-    };
-    return fields.problem === null ? accepted(stored) : refused(fields.problem);
+/** Reads the response to `STREAM.MSG.GET`. */
+export function messageIn({ message }: JsonObject): Result<StoredMessage, string> {
+  if (!isJsonObject(message)) {
+    return refused("the response contains no message");
   }
+  const fields = new Fields(message);
+  const data = fields.string("data", "");
+  const stored = {
+    seq: fields.number("seq", 0),
+    subject: fields.string("subject", ""),
+    time: fields.string("time", ""),
+    headers: fields.string("hdrs", ""),
+    data,
+    size: Math.floor((trimEnd(data, "=").length * 3) / 4),
+    isTruncated: false,
+  };
+  return fields.problem === null ? accepted(stored) : refused(fields.problem);
 }
 
 /** Reads the whole message with the sequence `from`. */

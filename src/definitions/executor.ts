@@ -4,12 +4,12 @@
 import { unreachable } from "../base/assert.ts";
 import { accepted } from "../base/result.ts";
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
+import { inParallel } from "../client/concurrency.ts";
 import { extensionIn } from "../client/midge-extension.ts";
 import { shareSubjects } from "../config/subject-lists.ts";
 import { Fields } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import { awaitConnection } from "./declared-copies.ts";
-import { inParallel } from "./in-parallel.ts";
 import { failed, type Outcome, outcomeOf } from "./outcome.ts";
 import { PausedWorkers, type PausingDeps } from "./paused-workers.ts";
 import { hasPendingRetention, withFinalRetention } from "./pending-retention.ts";

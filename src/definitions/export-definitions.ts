@@ -1,11 +1,11 @@
 // Reads the streams and durable consumers of an account through the JetStream API, and returns them
 // as a definitions file. `midge definitions` and the dashboard both use it.
 
-import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { utf8Bytes } from "../base/text.ts";
-import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request.ts";
+import { apiErrorCode, requestApi } from "../client/api-request.ts";
 import type { ClientConnection } from "../client/client-connection.ts";
+import { inParallel } from "../client/concurrency.ts";
+import { JetStreamClient, type RetryPolicy } from "../client/jetstream-client.ts";
 import {
   Fields,
   isJsonObject,
@@ -14,7 +14,6 @@ import {
 } from "../formats/json-fields.ts";
 import type { FieldKinds } from "./field-kinds.ts";
 import { consumerFields, streamFields } from "./fields.ts";
-import { inParallel } from "./in-parallel.ts";
 import { isPausedForCopies } from "./pause-deadline.ts";
 import { definitionsText } from "./write-definitions.ts";
 
@@ -42,17 +41,24 @@ export interface Exported {
 export function exportDefinitions(
   client: Pick<ClientConnection, "request">,
   query: ExportQuery,
+  retries?: RetryPolicy,
 ): Promise<Result<Exported, string>> {
-  return new Export(client, query).run();
+  const jetStream = new JetStreamClient({
+    send: (request) => requestApi(client, request, parseRelayedObject),
+    prefix: query.prefix,
+    timeoutMillis,
+    retries,
+  });
+  return new Export(jetStream, query).run();
 }
 
 class Export {
-  readonly #client: Pick<ClientConnection, "request">;
+  readonly #jetStream: JetStreamClient;
   readonly #query: ExportQuery;
   readonly #omissions: string[] = [];
 
-  constructor(client: Pick<ClientConnection, "request">, query: ExportQuery) {
-    this.#client = client;
+  constructor(jetStream: JetStreamClient, query: ExportQuery) {
+    this.#jetStream = jetStream;
     this.#query = query;
   }
 
@@ -79,7 +85,7 @@ class Export {
   /** Returns the configurations by name. */
   async #streams(): Promise<Result<ReadonlyMap<string, JsonObject>, string>> {
     const { streams: chosen } = this.#query;
-    const listed = chosen.length > 0 ? accepted([]) : await this.#names("STREAM.NAMES", "streams");
+    const listed = chosen.length > 0 ? accepted([]) : await this.#jetStream.streamNames();
     if (!listed.ok) {
       return refused(`cannot list the streams: ${listed.refusal.description}`);
     }
@@ -87,7 +93,7 @@ class Export {
     const configs = new Map<string, JsonObject>();
     const replies = await inParallel(names, async (name) => ({
       name,
-      info: await this.#request(`STREAM.INFO.${name}`),
+      info: await this.#jetStream.request(`STREAM.INFO.${name}`),
     }));
     for (const { name, info } of replies) {
       if (info.ok) {
@@ -103,7 +109,7 @@ class Export {
     if (this.#query.consumer !== "") {
       return [this.#query.consumer];
     }
-    const names = await this.#names(`CONSUMER.NAMES.${stream}`, "consumers");
+    const names = await this.#jetStream.consumerNames(stream);
     if (!names.ok) {
       this.#omissions.push(`the consumers of ${stream}: ${names.refusal.description}`);
     }
@@ -114,7 +120,7 @@ class Export {
   async #consumer(stream: string, name: string): Promise<JsonObject | null> {
     const label = `consumer ${stream} > ${name}`;
     const isChosen = this.#query.consumer !== "";
-    const info = await this.#request(`CONSUMER.INFO.${stream}.${name}`);
+    const info = await this.#jetStream.request(`CONSUMER.INFO.${stream}.${name}`);
     if (!info.ok) {
       if (isChosen || info.refusal.code !== apiErrorCode.noConsumer) {
         this.#omissions.push(`${label}: ${info.refusal.description}`);
@@ -142,27 +148,5 @@ class Export {
       }
     }
     return config;
-  }
-
-  async #names(operation: string, key: string): Promise<Result<readonly string[], ApiFailure>> {
-    const names: string[] = [];
-    for (;;) {
-      const reply = await this.#request(operation, { offset: names.length });
-      if (!reply.ok) {
-        return reply;
-      }
-      const fields = new Fields(reply.value);
-      const page = fields.strings(key);
-      pushAll(names, page);
-      if (page.length === 0 || names.length >= fields.number("total", 0)) {
-        return accepted([...new Set(names)]);
-      }
-    }
-  }
-
-  #request(operation: string, body?: JsonObject): Promise<Result<JsonObject, ApiFailure>> {
-    const payload = utf8Bytes(body === undefined ? "" : JSON.stringify(body));
-    const request = { subject: `${this.#query.prefix}.${operation}`, payload, timeoutMillis };
-    return requestApi(this.#client, request, parseRelayedObject);
   }
 }

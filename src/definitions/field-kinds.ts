@@ -7,9 +7,10 @@ import { type Diagnostics, WrongType } from "../config/sections/diagnostics.ts";
 import { booleanOf, choiceOf, entriesOf, stringOf, textsOf } from "../config/sections/expect.ts";
 import { wrongValue } from "../config/sections/wrong-value.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "../config/syntax/tree.ts";
+import { parseAgeNanos } from "../formats/age.ts";
 import { exactInteger } from "../formats/exact-json.ts";
 import { isStatusKey } from "../formats/extension-keys.ts";
-import { goDuration, goTime, parseGoDuration, parseGoTime } from "../formats/go-time.ts";
+import { goDuration, goTime, parseGoTime } from "../formats/go-time.ts";
 import { isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import { parseInteger } from "../formats/sized-integer.ts";
 
@@ -28,7 +29,6 @@ export interface FieldKind {
 export type FieldKinds = Readonly<Record<string, FieldKind>>;
 
 const none = "none";
-const hoursPerDay = 24;
 const nanosPerDay: bigint = 86_400n * bigNanosPerSecond;
 const nanosPerTenth: bigint = bigNanosPerSecond / 10n;
 const roundNanos: bigint = 25n * bigNanosPerMilli;
@@ -295,13 +295,7 @@ function isPlainNumber(node: ConfigNode): boolean {
 function nanosOf(node: ConfigNode): bigint {
   const written = durationTextOf(node);
   const isNumber = isPlainNumber(node);
-  const nanos = isNumber
-    ? quantityOf(node, "whole nanoseconds")
-    : parseGoDuration(
-        written.replace(/^(?:(\d+)w)?(?:(\d+(?:\.\d+)?)d)?/, (all, weeks = 0, days = 0) =>
-          all === "" ? "" : `${(Number(weeks) * 7 + Number(days)) * hoursPerDay}h`,
-        ),
-      );
+  const nanos = isNumber ? quantityOf(node, "whole nanoseconds") : parseAgeNanos(written);
   if (nanos === null || nanos < 0n) {
     throw new WrongType(node, wrongValue(node, 'a duration like "30s", "1h30m" or "7d"'));
   }

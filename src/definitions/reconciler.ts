@@ -4,16 +4,16 @@
 
 import { required } from "../base/assert.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { utf8Bytes } from "../base/text.ts";
 import { type ApiFailure, requestApi } from "../client/api-request.ts";
 import { type ClientConnection, timeoutError } from "../client/client-connection.ts";
+import { inParallel, maxConcurrentRequests } from "../client/concurrency.ts";
+import { JetStreamClient, type RetryPolicy } from "../client/jetstream-client.ts";
 import { extensionHeaders, extensionIn } from "../client/midge-extension.ts";
 import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
 import { type Change, type Comparison, comparisonOf } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { subjectsDefinedIn } from "./differences.ts";
 import { execute } from "./executor.ts";
-import { inParallel, maxConcurrentRequests } from "./in-parallel.ts";
 import type { Outcome, Send } from "./outcome.ts";
 import { createdInSteps, planOf } from "./plan.ts";
 import { returnSubjects } from "./subject-moves.ts";
@@ -22,10 +22,13 @@ const timeoutMillis = 10_000;
 
 export interface Requester extends Pick<ClientConnection, "request"> {
   pause(millis: number): Promise<unknown>;
+  /** A starting server has none, because it compares again before each attempt. */
+  readonly retries?: RetryPolicy;
 }
 
 export class Reconciler {
   readonly #client: Requester;
+  readonly #jetStream: JetStreamClient;
   readonly #prefix: string;
   readonly #isOwnServer: boolean;
   /** The new interest streams that cannot be created in steps, for lack of a permission. */
@@ -44,6 +47,12 @@ export class Reconciler {
    */
   constructor(client: Requester, prefix = "$JS.API", isOwnServer = true) {
     this.#client = client;
+    this.#jetStream = new JetStreamClient({
+      send: (request) => requestApi(client, request, parseRelayedObject),
+      prefix,
+      timeoutMillis,
+      retries: client.retries,
+    });
     this.#prefix = prefix;
     this.#isOwnServer = isOwnServer;
   }
@@ -147,14 +156,9 @@ export class Reconciler {
     if (this.#silence !== null && this.#silence.count >= maxConcurrentRequests) {
       return refused(this.#silence.failure);
     }
-    const payload = utf8Bytes(body === undefined ? "" : JSON.stringify(body));
-    const request = {
-      subject: `${this.#prefix}.${operation}`,
-      payload,
-      timeoutMillis,
-      ...(headers && { headers }),
-    };
-    const reply = await requestApi(this.#client, request, parseRelayedObject);
+    // Every request is idempotent: a creation or an update succeeds again with the same
+    // configuration, and a pause is set to a fixed time or ended.
+    const reply = await this.#jetStream.request(operation, body, { headers });
     this.#silence =
       !reply.ok && reply.refusal.description === timeoutError
         ? { failure: reply.refusal, count: (this.#silence?.count ?? 0) + 1 }

@@ -4,12 +4,12 @@
 
 import type { Result } from "../base/result.ts";
 import type { ApiFailure } from "../client/api-request.ts";
+import { inParallel } from "../client/concurrency.ts";
 import { commonSubjects, coversAll, shareSubjects, widestOf } from "../config/subject-lists.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { type Difference, updatedConfig } from "./differences.ts";
-import { inParallel } from "./in-parallel.ts";
 import type { Outcome, Send } from "./outcome.ts";
 import { originsIn, risks, textsIn } from "./update-rules.ts";
 

@@ -4,11 +4,12 @@
 
 import { fieldsIn } from "../client/account-survey.ts";
 import { apiErrorCode } from "../client/api-request.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import { readConsumerRecords, revealsConsumers } from "./consumer-records.ts";
 import type { Sides } from "./copy-check.ts";
-import { eachConcurrently, migrationError, type Side, type StreamInfo } from "./side.ts";
+import { migrationError, type Side, type StreamInfo } from "./side.ts";
 import { ownMetadata } from "./stream-configs.ts";
 
 const maxConcurrentConsumers = 16;
@@ -402,6 +403,9 @@ export function pausedConfig({ name, config }: Consumer): JsonObject {
   return { ...settings, name, metadata: ownMetadata(config), pause_until: pausedUntil };
 }
 
-function each<Item>(items: Iterable<Item>, work: (item: Item) => Promise<void>): Promise<void> {
-  return eachConcurrently(items, maxConcurrentConsumers, work);
+async function each<Item>(
+  items: Iterable<Item>,
+  work: (item: Item) => Promise<void>,
+): Promise<void> {
+  await eachConcurrently(items, maxConcurrentConsumers, work);
 }

@@ -2,17 +2,20 @@
 // the command requests one and abandons it there.
 
 import { utf8Text } from "../base/bytes.ts";
-import { messageOf } from "../base/server-error.ts";
+import { accepted, type Result } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { fieldsIn } from "../client/account-survey.ts";
-import { type ArchiveEntry, ArchiveReader } from "../formats/archive-reader.ts";
+import { type ApiFailure, isElectionError } from "../client/api-request.ts";
+import { timeoutError } from "../client/client-connection.ts";
+import { maxRetryMillis } from "../client/jetstream-client.ts";
+import { RetryPeriod } from "../client/retry-period.ts";
+import { SnapshotTransfer } from "../client/snapshot-transfer.ts";
 import { type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
-import { S2StreamReader } from "../formats/s2-stream.ts";
 import { migrationError, type Side, type StreamInfo } from "./side.ts";
 
 const consumerPrefix = "consumers/";
 const windowBytes: number = 1024 * 1024;
-const maxChunkBytes: number = 128 * 1024;
-const silenceMillis = 10_000;
+const timeoutMillis = 10_000;
 
 /**
  * A cluster of nats-server backs up only the ack floor. Before 2.15, the consumers follow all
@@ -32,63 +35,62 @@ export async function readConsumerRecords(
   stream: string,
   names: ReadonlySet<string>,
 ): Promise<ReadonlyMap<string, JsonObject>> {
-  const { client, deps } = origin;
-  const records = new Map<string, JsonObject>();
   if (names.size === 0) {
-    return records;
+    return new Map();
   }
-  const { promise: ended, resolve: end } = Promise.withResolvers<string | null>();
-  const take = ({ name, sequence, content }: ArchiveEntry): void => {
-    if (sequence > 0 || name.length === 0) {
-      end(null);
-      return;
+  // Each attempt has its own inbox, because a request that has failed may have started a transfer.
+  for (const period = new RetryPeriod(origin.deps, maxRetryMillis); ; await period.delay()) {
+    const records = await readOnce(origin, stream, names);
+    if (records.ok) {
+      return records.value;
     }
-    const consumer = utf8Text(name).slice(consumerPrefix.length);
-    const record = names.has(consumer) ? parseRelayedObject(utf8Text(content)) : null;
-    if (record?.ok) {
-      records.set(consumer, { ...record.value, config: {} });
+    const failure = records.refusal;
+    if (failure.description.startsWith("Permissions Violation")) {
+      return new Map();
     }
-  };
-  const archive = new ArchiveReader(take);
-  const compressed = new S2StreamReader((bytes) => archive.write(bytes), deps.compression.s2);
-  const inbox = client.newInbox();
-  let heardAt = deps.clock.monotonicMillis();
-  using _subscription = client.subscribe(inbox, {
-    onError: end,
-    onMessage: ({ reply, payload }) => {
-      heardAt = deps.clock.monotonicMillis();
-      try {
-        compressed.write(payload.slice());
-      } catch (failure) {
-        end(messageOf(failure));
+    if (period.isOver || !(isElectionError(failure) || failure.description === timeoutError)) {
+      throw origin.failure(`STREAM.SNAPSHOT.${stream}`, failure);
+    }
+  }
+}
+
+/** Returns the failure of the request, and rejects after a failure of the transfer. */
+async function readOnce(
+  origin: Side,
+  stream: string,
+  names: ReadonlySet<string>,
+): Promise<Result<ReadonlyMap<string, JsonObject>, ApiFailure>> {
+  const { client, deps, prefix } = origin;
+  const records = new Map<string, JsonObject>();
+  let isComplete = false;
+  using transfer: SnapshotTransfer = new SnapshotTransfer(
+    deps,
+    client,
+    ({ name, sequence, content }) => {
+      if (sequence > 0 || name.length === 0) {
+        isComplete = true;
+        transfer.stop();
+        return;
       }
-      if (payload.length === 0) {
-        end("the backup ended early");
-      } else if (reply !== "") {
-        client.post({ subject: reply, payload: new Uint8Array(0) });
+      const consumer = utf8Text(name).slice(consumerPrefix.length);
+      const record = names.has(consumer) ? parseRelayedObject(utf8Text(content)) : null;
+      if (record?.ok) {
+        records.set(consumer, { ...record.value, config: {} });
       }
     },
+  );
+  const started = await origin.send({
+    subject: `${prefix}.STREAM.SNAPSHOT.${stream}`,
+    payload: utf8Bytes(JSON.stringify(transfer.requestFields(windowBytes))),
+    timeoutMillis,
   });
-  const request = {
-    deliver_subject: inbox,
-    chunk_size: Math.min(maxChunkBytes, client.maxPayload),
-    window_size: windowBytes,
-  };
-  const started = await origin.attempt(`STREAM.SNAPSHOT.${stream}`, request);
   if (!started.ok) {
-    if (started.refusal.description.startsWith("Permissions Violation")) {
-      return records;
-    }
-    throw origin.failure(`STREAM.SNAPSHOT.${stream}`, started.refusal);
+    return started;
   }
-  using _silence = deps.timers.every(silenceMillis / 10, () => {
-    if (client.isClosed || deps.clock.monotonicMillis() - heardAt > silenceMillis) {
-      end("the backup does not arrive");
-    }
-  });
-  const error = await ended;
-  if (error !== null) {
+  const failure = await transfer.complete();
+  if (!isComplete) {
+    const error = failure?.description ?? "the backup ended early";
     throw migrationError(`cannot read the state of its consumers at the origin: ${error}`);
   }
-  return records;
+  return accepted(records);
 }

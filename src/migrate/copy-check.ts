@@ -4,8 +4,9 @@
 import { equalBytes } from "../base/bytes.ts";
 import { fieldsIn } from "../client/account-survey.ts";
 import { maxPending } from "../client/client-connection.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
 import { headerEntries } from "../protocol/headers.ts";
-import { eachConcurrently, migrationError, type Side, type StreamInfo } from "./side.ts";
+import { migrationError, type Side, type StreamInfo } from "./side.ts";
 import { isMirror } from "./stream-configs.ts";
 import { expiresBefore, type Message, readMessage, readMessages } from "./stream-reader.ts";
 import { withoutSourceIdentity } from "./stream-restore.ts";
@@ -186,8 +187,8 @@ function difference(sequence: number, how: string): Error {
   );
 }
 
-function remove(target: Side, name: string, sequences: readonly number[]): Promise<void> {
-  return eachConcurrently(sequences, maxPending, async (seq) => {
+async function remove(target: Side, name: string, sequences: readonly number[]): Promise<void> {
+  await eachConcurrently(sequences, maxPending, async (seq) => {
     const request = `STREAM.MSG.DELETE.${name}`;
     const reply = await target.attempt(request, { seq, no_erase: true });
     if (!reply.ok && (await readMessage(target, name, seq)) !== null) {

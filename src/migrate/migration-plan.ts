@@ -4,6 +4,7 @@
 import { messageOrRethrow } from "../base/server-error.ts";
 import { compareText } from "../base/text.ts";
 import { fieldsIn } from "../client/account-survey.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import { type Consumer, canPause, consumersWithState, movingConsumers } from "./consumer-move.ts";
@@ -15,13 +16,7 @@ import {
   streamDifferences,
 } from "./differences.ts";
 import { isReopened } from "./origin-fence.ts";
-import {
-  eachConcurrently,
-  migrationError,
-  type Side,
-  type StreamInfo,
-  timeNanosOf,
-} from "./side.ts";
+import { migrationError, type Side, type StreamInfo, timeNanosOf } from "./side.ts";
 import {
   countRereads,
   externalRetention,

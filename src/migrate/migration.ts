@@ -6,6 +6,7 @@
 
 import { plural } from "../base/plural.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import { drainConsumers } from "./consumer-move.ts";
 import {
@@ -19,7 +20,7 @@ import {
   streamPairs,
 } from "./migration-plan.ts";
 import { markMoved, reopenOrigin, undecided } from "./origin-fence.ts";
-import { eachConcurrently, migrationError, type Side } from "./side.ts";
+import { migrationError, type Side } from "./side.ts";
 import {
   closedMarkerOf,
   copyMarkerOf,
@@ -438,11 +439,11 @@ function uncommitted(moves: readonly StreamMove[]): readonly StreamMove[] {
   return moves.filter((move) => !move.isCommitted);
 }
 
-function each<Stream extends Named>(
+async function each<Stream extends Named>(
   streams: readonly Stream[],
   work: (stream: Stream) => Promise<void>,
 ): Promise<void> {
-  return eachConcurrently(streams, maxConcurrentStreams, (stream) =>
+  await eachConcurrently(streams, maxConcurrentStreams, (stream) =>
     work(stream).catch((failure: unknown) => {
       throw migrationError(`stream ${stream.name}: ${messageOrRethrow(failure)}`);
     }),

@@ -3,7 +3,8 @@
 // account. Reservations are kept until all trials exist.
 
 import { fieldsIn } from "../client/account-survey.ts";
-import { apiErrorCode } from "../client/api-request.ts";
+import { type ApiReply, apiErrorCode } from "../client/api-request.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import { migrationCopyKey } from "../protocol/migration-copy.ts";
 import { type Consumer, pausedConfig } from "./consumer-move.ts";
@@ -15,7 +16,7 @@ import {
   type PlannedStream,
 } from "./migration-plan.ts";
 import { batchBytesOf, temporaryStream } from "./mirror-feed.ts";
-import { type ApiReply, eachConcurrently, type Side, type StreamInfo } from "./side.ts";
+import type { Side, StreamInfo } from "./side.ts";
 import { isRestoredWhole, originalConfig, ownMetadata, subjectPrefix } from "./stream-configs.ts";
 import { guardName, guardReplicas, hasGuard } from "./subject-guard.ts";
 

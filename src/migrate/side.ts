@@ -1,19 +1,19 @@
 // Sends JetStream API requests to one side of a migration, the origin or the target, and repeats
 // those that meet an election.
 
-import { pushAll } from "../base/lists.ts";
 import { type Result, refused } from "../base/result.ts";
+import { Semaphore } from "../base/semaphore.ts";
 import { ServerError } from "../base/server-error.ts";
-import { utf8Bytes } from "../base/text.ts";
 import { fieldsIn } from "../client/account-survey.ts";
-import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request.ts";
+import { type ApiFailure, type ApiReply, apiErrorCode, requestApi } from "../client/api-request.ts";
 import {
   type ClientConnection,
   maxPending,
   noRespondersError,
   type Request,
-  timeoutError,
 } from "../client/client-connection.ts";
+import { eachConcurrently } from "../client/concurrency.ts";
+import { JetStreamClient, maxRetryMillis } from "../client/jetstream-client.ts";
 import { extensionHeaders, extensionIn } from "../client/midge-extension.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import {
@@ -27,8 +27,7 @@ import type { Interruption } from "./interruption.ts";
 
 /** The timeout of the first attempt. Each further attempt waits this much longer. */
 const timeoutMillis = 2000;
-const retryMillis = 100;
-const maxRetryMillis = 30_000;
+const maxPollMillis = 100;
 /** Keeps the replies in transit below a server's default `max_pending`. */
 const maxBytesInTransit: number = 32 * 1024 * 1024;
 
@@ -48,8 +47,6 @@ export interface SideDeps extends Pick<Host, "timers" | "clock" | "random" | "co
   /** The token that stands for a name in subjects and headers. */
   hashOf(name: string): string;
 }
-
-export type ApiReply = Result<JsonObject, ApiFailure>;
 
 export interface StreamInfo {
   readonly name: string;
@@ -71,29 +68,6 @@ export function migrationError(message: string): ServerError {
   return new ServerError("migrate", message);
 }
 
-/** Starts no further item after a failure, and rejects only when the running ones have ended. */
-export async function eachConcurrently<Item>(
-  items: Iterable<Item>,
-  maxRunning: number,
-  work: (item: Item) => Promise<unknown>,
-): Promise<void> {
-  const waiting = [...items].reverse();
-  const failures: unknown[] = [];
-  const run = async (): Promise<void> => {
-    for (
-      let item = waiting.pop();
-      item !== undefined && failures.length === 0;
-      item = waiting.pop()
-    ) {
-      await work(item).catch((failure: unknown) => failures.push(failure));
-    }
-  };
-  await Promise.all(Array.from({ length: maxRunning }, run));
-  if (failures.length > 0) {
-    throw failures[0];
-  }
-}
-
 /** The methods reject with ServerError, unless they return an ApiReply. */
 export class Side {
   readonly deps: SideDeps;
@@ -107,9 +81,9 @@ export class Side {
    * Set by `detectFeatures`.
    */
   keepsState = false;
-  /** Requests that wait for a free slot. The callers' concurrency bounds their number. */
-  readonly #waiting: (() => void)[] = [];
-  #freeSlots: number;
+  readonly #jetStream: JetStreamClient;
+  /** The callers' concurrency bounds the number of requests that wait for a slot. */
+  readonly #slots: Semaphore;
   #stopReason: string | null = null;
 
   constructor(
@@ -122,10 +96,16 @@ export class Side {
     this.client = client;
     this.prefix = prefix;
     this.address = address;
-    this.#freeSlots = Math.min(
-      maxPending,
-      Math.max(4, Math.floor(maxBytesInTransit / client.maxPayload)),
+    this.#slots = new Semaphore(
+      Math.min(maxPending, Math.max(4, Math.floor(maxBytesInTransit / client.maxPayload))),
     );
+    this.#jetStream = new JetStreamClient({
+      send: (request) => this.send(request),
+      prefix,
+      timeoutMillis,
+      // The requests that reopen a side after a failure need their own attempts.
+      retries: { host: deps, onSilence: "repeat", isPerRequest: true },
+    });
   }
 
   get version(): string {
@@ -157,10 +137,7 @@ export class Side {
    */
   async extension(name: string): Promise<JsonObject> {
     const reply = await this.attempt(name, null, extensionHeaders);
-    if (!reply.ok) {
-      throw this.failure(name, reply.refusal);
-    }
-    return extensionIn(reply.value) ?? {};
+    return extensionIn(this.#valueOf(name, reply)) ?? {};
   }
 
   sleep(millis: number): Promise<void> {
@@ -178,7 +155,7 @@ export class Side {
       if (elapsed > maxMillis || this.client.isClosed) {
         return false;
       }
-      await this.sleep(Math.min(retryMillis, 5 + Math.floor(elapsed / 4)));
+      await this.sleep(Math.min(maxPollMillis, 5 + Math.floor(elapsed / 4)));
     }
     return true;
   }
@@ -189,61 +166,30 @@ export class Side {
   }
 
   /** Sends one request to any subject. An empty reply counts as an empty object. */
-  async send(request: Request): Promise<ApiReply> {
-    if (--this.#freeSlots < 0) {
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
-    const isInterrupted =
-      this.deps.interruption.isStopping && !cleanupRequest.test(request.subject);
-    const reason = isInterrupted ? interrupted : this.#stopReason;
-    const reply: ApiReply =
-      reason !== null
+  send(request: Request): Promise<ApiReply> {
+    return this.#slots.run<ApiReply>(() => {
+      const isInterrupted =
+        this.deps.interruption.isStopping && !cleanupRequest.test(request.subject);
+      const reason = isInterrupted ? interrupted : this.#stopReason;
+      return reason !== null
         ? refused({ code: null, description: reason })
-        : await requestApi(this.client, request, (text) =>
+        : requestApi(this.client, request, (text) =>
             text.includes('"config":') && !text.includes('"deleted":[')
               ? parseRelayedObject(text)
               : parseJsonObject(text || "{}"),
           );
-    this.#freeSlots++;
-    this.#waiting.shift()?.();
-    return reply;
+    });
   }
 
   /** The request must be idempotent. */
-  async attempt(
-    name: string,
-    body: JsonObject | null = null,
-    headers: Uint8Array = new Uint8Array(0),
-  ): Promise<ApiReply> {
-    const subject = `${this.prefix}.${name}`;
-    const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
-    const end = this.deps.clock.monotonicMillis() + maxRetryMillis;
-    for (let timeouts = 1, creationRetries = 0; ;) {
-      const reply = await this.send({
-        subject,
-        payload,
-        headers,
-        timeoutMillis: timeouts * timeoutMillis,
-      });
-      if (reply.ok || this.deps.clock.monotonicMillis() > end) {
-        return reply;
-      }
-      const { code, description } = reply.refusal;
+  attempt(name: string, body: JsonObject | null = null, headers?: Uint8Array): Promise<ApiReply> {
+    let creationRetries = 0;
+    const isTemporary = ({ code, description }: ApiFailure): boolean =>
+      code === apiErrorCode.restoredNameInUse ||
       // On nats-server, only a consumer's leader subscribes to its reset subject.
-      const isElecting = description === noRespondersError && name.startsWith("CONSUMER.RESET.");
-      if (description === timeoutError) {
-        timeouts++;
-      } else if (description === storeCreationError && creationRetries < maxCreationRetries) {
-        creationRetries++;
-      } else if (
-        !isElecting &&
-        code !== apiErrorCode.unavailable &&
-        code !== apiErrorCode.restoredNameInUse
-      ) {
-        return reply;
-      }
-      await this.sleep(retryMillis);
-    }
+      (description === noRespondersError && name.startsWith("CONSUMER.RESET.")) ||
+      (description === storeCreationError && creationRetries++ < maxCreationRetries);
+    return this.#jetStream.request(name, body, { headers, isTemporary });
   }
 
   /** The reply has no fields after an error with the code `tolerated`. */
@@ -305,35 +251,24 @@ export class Side {
   }
 
   /** With `subject`, lists only the streams whose subjects overlap it. */
-  streamNames(subject?: string): Promise<readonly string[]> {
-    return this.#pages("STREAM.NAMES", { subject }, (page) => page.strings("streams"));
+  async streamNames(subject?: string): Promise<readonly string[]> {
+    return this.#valueOf("STREAM.NAMES", await this.#jetStream.streamNames(subject));
   }
 
   /** A list omits the consumers that have no leader, so each is requested by name. */
   async consumers(stream: string): Promise<readonly Fields[]> {
-    const names = await this.#pages(`CONSUMER.NAMES.${stream}`, {}, (page) =>
-      page.strings("consumers"),
-    );
-    const found: Fields[] = [];
-    await eachConcurrently(new Set(names), maxPending, async (name) =>
-      found.push(await this.api(`CONSUMER.INFO.${stream}.${name}`, null, apiErrorCode.noConsumer)),
+    const listed = await this.#jetStream.consumerNames(stream);
+    const names = this.#valueOf(`CONSUMER.NAMES.${stream}`, listed);
+    const found = await eachConcurrently(names, maxPending, (name) =>
+      this.api(`CONSUMER.INFO.${stream}.${name}`, null, apiErrorCode.noConsumer),
     );
     return found.filter((info) => info.has("config"));
   }
 
-  async #pages(
-    name: string,
-    request: JsonObject,
-    itemsOf: (page: Fields) => readonly string[],
-  ): Promise<string[]> {
-    const items: string[] = [];
-    for (;;) {
-      const reply = await this.api(name, { ...request, offset: items.length });
-      const page = itemsOf(reply);
-      pushAll(items, page);
-      if (page.length === 0 || items.length >= reply.number("total", 0)) {
-        return items.sort();
-      }
+  #valueOf<Value>(request: string, reply: Result<Value, ApiFailure>): Value {
+    if (!reply.ok) {
+      throw this.failure(request, reply.refusal);
     }
+    return reply.value;
   }
 }

@@ -238,7 +238,7 @@ export class SessionPages implements Disposable {
     ) {
       return refusal(badRequest, "the request requires a stream, a sequence and an action");
     }
-    const error = await new DeadLetterStream(client, this.#deps.clock, stream)[action](sequence);
+    const error = await new DeadLetterStream(client, stream)[action](sequence);
     return error === null ? jsonResponse({}) : refusal(badGateway, error);
   }
 

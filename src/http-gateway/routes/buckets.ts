@@ -2,7 +2,8 @@
 // delete, list and watch.
 
 import { utf8Text } from "../../base/bytes.ts";
-import { pushAll } from "../../base/lists.ts";
+import { accepted } from "../../base/result.ts";
+import { readPagedNames } from "../../client/paged-list.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { type Bucket, layoutOf } from "../bucket-layout.ts";
 import type { Call } from "../call.ts";
@@ -110,15 +111,15 @@ export function bucketRoutes(kind: BucketKind): readonly Route[] {
 }
 
 async function listBuckets({ streamPrefix }: BucketKind, call: Call): Promise<Reply> {
-  const streams: string[] = [];
-  for (let isComplete = false; !isComplete;) {
-    const page = await callApi(call, "STREAM.NAMES", { offset: streams.length });
-    const names = page.strings("streams");
-    call.reserve(names.join().length);
-    pushAll(streams, names);
-    isComplete = names.length === 0 || streams.length >= page.number("total", 0);
+  const streams = await readPagedNames(async (offset) => {
+    const page = await callApi(call, "STREAM.NAMES", { offset });
+    call.reserve(page.strings("streams").join().length);
+    return accepted(page);
+  }, "streams");
+  if (!streams.ok) {
+    throw new HttpFailure(503, streams.refusal.description);
   }
-  const own = streams.filter((name) => name.startsWith(streamPrefix));
+  const own = streams.value.filter((name) => name.startsWith(streamPrefix));
   return jsonReply(own.map((name) => name.slice(streamPrefix.length)));
 }
 

@@ -9,14 +9,14 @@ test.each([
 ])(
   "a creation that meets %d store errors succeeds: %p, after %d requests",
   async (errors, ok, requests) => {
-    const deps = { clock: { monotonicMillis: () => 0 } } as SideDeps;
+    const timers = { after: (_millis: number, action: () => void): unknown => action() };
+    const deps = { clock: { monotonicMillis: () => 0 }, timers } as SideDeps;
     const side = new Side(deps, "target", {
       client: { maxPayload: 1024 } as ClientConnection,
       prefix: "$JS.API",
       address: "localhost:4222",
     });
     let sent = 0;
-    spyOn(side, "sleep").mockResolvedValue();
     spyOn(side, "send").mockImplementation(async () =>
       ++sent > errors
         ? { ok: true, value: {} }
