@@ -18,6 +18,7 @@ export const linkFields = {
   systemGateway: ["midge_system_gateway", false],
   moves: ["midge_moves", false],
   imports: ["midge_imports", false],
+  bucketAliases: ["midge_bucket_aliases", null],
   importToken: ["midge_import_token", ""],
 } as const;
 

@@ -39,6 +39,7 @@ import type { ServerTls } from "../tls/server-tls.ts";
 import type { Cluster } from "./cluster.ts";
 import { LinkCompression } from "./compression/link-compression.ts";
 import { type AcceptedDeps, AcceptedLeafnode } from "./leafnode/accepted-leafnode.ts";
+import { BucketAliases } from "./leafnode/bucket-aliases.ts";
 import { ConfiguredHub, type HubDeps, uncompressed } from "./leafnode/configured-hub.ts";
 import {
   allowsExtension,
@@ -127,6 +128,13 @@ export class LeafnodeService {
       ...host,
       broker,
       leafnodes: this.leafnodes,
+      bucketAliases: new BucketAliases({
+        accounts,
+        imports: broker.imports,
+        timers: host.timers,
+        linksOf: (account) => this.leafnodes.of(account),
+        toHubs: () => this.leafnodes.toHubs,
+      }),
       unsupported: server.unsupported,
       info: () => this.#info(),
       isSystemAccount: (account) => accounts.isSystem(account),

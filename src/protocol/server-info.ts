@@ -126,6 +126,11 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   readonly negotiatesImports: boolean;
   /** Midge only: the server answers SYNC on the leaf node links and gateways that it accepts. */
   readonly movesLinks: boolean;
+  /**
+   * Midge only, from a hub: the subjects that it leads into a bucket. Null means that they have not
+   * changed. See leafnode/bucket-aliases.ts.
+   */
+  readonly bucketAliases: JsonObject | null;
 }
 
 /** The fields of INFO that describe JetStream on the sending server. */
@@ -203,6 +208,7 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   infoOnConnect: ["info_on_connect", false],
   movesLinks: linkFields.moves,
   negotiatesImports: linkFields.imports,
+  bucketAliases: linkFields.bucketAliases,
   connectInfo: ["connect_info", false],
   remoteAccount: ["remote_account", ""],
   isSystemAccount: ["acc_is_sys", false],

@@ -46,6 +46,8 @@ export interface Link extends ConnectionSession {
   readonly isSpoke?: boolean;
   /** Whether the peer is this server's hub, and knows the standby groups of stopping servers. */
   readonly isMidgeHub?: boolean;
+  /** Returns the keys of buckets into which the peer, as this server's hub, leads the subject. */
+  keysAtHub?(subject: string): readonly string[];
   /**
    * For a leaf node link, the cluster of the peer as the fabric knows it, or "" if it is isolated
    * from other leaf nodes.

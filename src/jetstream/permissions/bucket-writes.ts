@@ -1,9 +1,11 @@
 // Keeps a restricted user from changing a bucket or an object store beyond its publish permissions,
 // through a reply subject, a deliver subject or a rollup. Confined users have stricter rules.
-// A message that a hub's mappings or imports could lead into a bucket is marked for that hub.
+// Reply and deliver subjects are also checked against the bucket aliases of hubs. A message that
+// reaches a hub is marked, so that the hub checks it against its actual mappings and imports.
 
 import type { Account } from "../../accounts/account.ts";
-import { type Destination, destinationsFrom } from "../../accounts/destinations.ts";
+import { keyOf, prefixBefore, reachedFrom } from "../../accounts/bucket-subjects.ts";
+import type { Destination } from "../../accounts/destinations.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
 import {
   allowed,
@@ -23,7 +25,7 @@ import { type RightsDeps, rightsIn } from "./rights.ts";
 const readRequest = /\.(?:DIRECT\.GET|CONSUMER\.MSG\.NEXT)\./;
 
 /**
- * Reply subjects that are never marked: inboxes, and those that servers generate.
+ * Reply subjects that are never checked for a hub: inboxes, and those that servers generate.
  * `mayLeadIntoHubBucket` in the fabric skips the same.
  */
 const plainReply = /^(?:_INB|\$JS\.|_R_\.)/;
@@ -34,6 +36,8 @@ const maxMarkPrefixTokens = 16;
 export interface BucketDeps extends RightsDeps {
   /** Whether a hub that reads marks has subscription interest. nats-server would store them. */
   hasHubInterest(destination: Destination): boolean;
+  /** Returns the keys that the subject becomes according to the bucket aliases of hubs. */
+  keysAtHubs(destination: Destination): readonly string[];
 }
 
 /** What a message can change apart from its own subject. */
@@ -54,7 +58,7 @@ export function inspectBucketWrites(
   { home, destinations }: { readonly home: Account; readonly destinations: readonly Destination[] },
 ): Inspection {
   const isForbidden = (account: Account, subject: string): boolean =>
-    (reachedFrom(deps, { account, subject })?.some(isInBucket) ?? true) &&
+    keysOfTarget(deps, { account, subject })?.length !== 0 &&
     !rightsIn(deps, permissions, home, account).mayPublishAll(subject);
   // On a link, the reply subject of a consumer's delivery ends with the stored subject.
   const reply = publish.reply.startsWith(ackPrefix) ? "" : publish.reply;
@@ -84,19 +88,22 @@ export function inspectBucketWrites(
     ...(isRead ? [reply, ...responseTopics] : []),
     ...consumers.map(({ subject }) => deliverSubjectOf(subject, publish.body)),
   ];
-  const missing = [...(isRollup ? [publish.subject] : []), ...ofStored]
-    .flatMap((subject) =>
-      (reachedFrom(deps, { account: home, subject }) ?? []).flatMap(
-        (reached) => wholeBucket(subject, reached.subject) ?? [],
-      ),
-    )
-    .find((pattern) => !mayPublishWhole(permissions, pattern));
+  const published = { account: home, subject: publish.subject };
+  const rolledUp = (isRollup ? (reachedFrom(deps.accounts, published) ?? []) : []).flatMap(
+    ({ subject }) => keyOf(subject) ?? [],
+  );
+  const missing = [
+    ...wholeBuckets(publish.subject, rolledUp),
+    ...ofStored.flatMap((subject) =>
+      wholeBuckets(subject, keysOfTarget(deps, { account: home, subject }) ?? []),
+    ),
+  ].find((pattern) => !mayPublishWhole(permissions, pattern));
   if (missing !== undefined) {
     const what = isRollup ? "a rollup of all keys" : "sending stored messages to a key";
     return denied(`${what} needs permission to publish to ${goQuote(missing)}`);
   }
   const writes = { isRollup, targets: [reply, ...targets.map((one) => one.subject)], ofStored };
-  const mark = markForHub(deps, permissions, { account: home, subject: publish.subject }, writes);
+  const mark = markForHub(deps, permissions, published, writes);
   return mark === null ? allowed : { kind: "allowed", marks: [mark] };
 }
 
@@ -118,7 +125,7 @@ function markForHub(
     (subject) =>
       (stored.has(subject) || !permissions.mayPublishAll(subject)) && isOpen({ account, subject }),
   );
-  const reached = isRollup || hasOpenTarget ? (reachedFrom(deps, published) ?? []) : [];
+  const reached = isRollup || hasOpenTarget ? (reachedFrom(deps.accounts, published) ?? []) : [];
   const sent = reached.filter(deps.hasHubInterest);
   if (!sent.some((one) => hasOpenTarget || isOpen(one))) {
     return null;
@@ -150,40 +157,28 @@ function isInBucket({ subject }: Destination): boolean {
   return keyOf(subject) !== null;
 }
 
-/** Returns the tokens after the bucket's name, or null. A domain's prefix may precede `$KV`. */
-function keyOf(subject: string): string | null {
-  const tokens = subject.split(".");
-  const start = tokens.findIndex((token) => token === "$KV" || token === "$O");
-  return start < 0 || start + 2 >= tokens.length ? null : tokens.slice(start + 2).join(".");
+/**
+ * Returns the keys that a message to a reply or deliver subject can change, here or on a hub.
+ * Returns null if the subject has too many destinations.
+ */
+function keysOfTarget(deps: BucketDeps, target: Destination): string[] | null {
+  const keysAt = (reached: Destination): readonly string[] => {
+    const key = keyOf(reached.subject);
+    if (key !== null) {
+      return [key];
+    }
+    const isNamed = isValidLiteral(reached.subject) && !plainReply.test(target.subject);
+    return isNamed ? deps.keysAtHubs(reached) : [];
+  };
+  return reachedFrom(deps.accounts, target)?.flatMap(keysAt) ?? null;
 }
 
 /**
- * Returns the subject, and those that mappings and imports make of it. Returns null if they are too
- * many.
+ * Returns the patterns under which the user's account addresses all keys of the buckets in which a
+ * published subject has reached these keys.
  */
-function reachedFrom(
-  { accounts }: RightsDeps,
-  { account, subject }: Destination,
-): Destination[] | null {
-  const mapped = isValidLiteral(subject) ? account.mappings.destinationsOf(subject) : [];
-  const reached = [subject, ...mapped].map((one) =>
-    isValidLiteral(one)
-      ? destinationsFrom(accounts, { account, subject: one })
-      : [{ account, subject: one }],
-  );
-  return reached.every((found) => found !== null) ? reached.flat() : null;
-}
-
-/**
- * Returns the pattern under which the user's account addresses all keys of the bucket that a
- * published subject has reached, or null if that is no bucket.
- */
-function wholeBucket(published: string, reached: string): string | null {
-  const key = keyOf(reached);
-  if (key === null) {
-    return null;
-  }
-  return published.endsWith(`.${key}`) ? `${published.slice(0, -key.length)}>` : ">";
+function wholeBuckets(published: string, keys: readonly string[]): string[] {
+  return keys.map((key) => `${prefixBefore(key, published)}>`);
 }
 
 /** An object store has only the subjects of its chunks and of its metadata. */

@@ -72,13 +72,16 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   /** Call this after the content of this server's INFO has changed. */
-  resendInfo(): void {
-    this.#sendInfo({ remoteAccount: this.account?.name ?? "" });
+  resendInfo(more: Partial<LinkInfo> = {}): void {
+    this.#sendInfo({ remoteAccount: this.account?.name ?? "", ...more });
   }
 
-  /** One INFO may precede CONNECT, to negotiate compression. INFO after registration is ignored. */
+  /**
+   * One INFO may precede CONNECT, to negotiate compression. A hub that dials sends further ones.
+   */
   protected onInfo(info: LinkInfo): void {
     if (this.isRegistered) {
+      this.takeHubAliases(info);
       return;
     }
     if (this.#hasSentInfo) {

@@ -154,6 +154,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     if (!this.isRegistered && !this.#isSigning && info.connectInfo) {
       this.#join(info);
     } else if (this.isRegistered) {
+      this.takeHubAliases(info);
       this.endIfOutdated();
     }
   }
@@ -227,8 +228,12 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
 
   /** This INFO only negotiates compression. CONNECT identifies the server. */
   #answer(clientId: number): void {
+    this.resendInfo({ clientId });
+  }
+
+  protected resendInfo(more: Partial<LinkInfo>): void {
     const compression = this.compression?.advertisedMode ?? "off";
-    this.sendInfo({ ...this.own.info(), clientId, compression });
+    this.sendInfo({ ...this.own.info(), compression, ...more });
   }
 
   #meet(info: LinkInfo, trustsUrls = true): void {

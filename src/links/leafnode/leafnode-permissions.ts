@@ -10,7 +10,7 @@ import {
 } from "../../config/options/user-options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { ListIndex } from "../../subjects/list-index.ts";
-import { collide, isSubset, matches } from "../../subjects/overlap.ts";
+import { collide, intersection, isSubset, matches } from "../../subjects/overlap.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
 import { subjectsOfEntries } from "../../subjects/subscribe-rules.ts";
 import { anyTail } from "../../subjects/tokens.ts";
@@ -123,6 +123,16 @@ export function allowsAll(
       )) &&
     !subjectsOfEntries(candidates(deny, pattern)).some((denied) => collide(denied, pattern))
   );
+}
+
+/**
+ * Returns the parts of the pattern that the allow list has, except those that are wholly denied.
+ */
+export function allowedParts({ allow, deny }: SubjectLists, pattern: string): readonly string[] {
+  const allowed = subjectsOfEntries(allow === null ? [anyTail] : candidates(allow, pattern));
+  return allowed
+    .flatMap((one) => intersection(one, pattern) ?? [])
+    .filter((part) => !candidates(deny, part).some((denied) => isSubset(part, denied)));
 }
 
 export function fabricPermissions({

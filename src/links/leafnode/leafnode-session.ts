@@ -3,6 +3,7 @@
 // DialledLeafnode implement the handshake.
 
 import { type Account, mappedSubject } from "../../accounts/account.ts";
+import { aliasedKeys, type BucketAlias } from "../../accounts/bucket-subjects.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
@@ -20,6 +21,7 @@ import {
 } from "../../broker/connection/publish-detector.ts";
 import { type Requester, requestInfoHeader } from "../../broker/imports/request-info.ts";
 import type { HashedAccounts } from "../../config/account-hashes.ts";
+import { sameValue } from "../../config/diff/same-value.ts";
 import type { ConnectionType, SubjectLists } from "../../config/options/user-options.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -41,6 +43,7 @@ import { type LinkMessage, type LinkOptions, linkKind } from "../../wasm/fabric-
 import { labelField } from "../../wasm/field-guard.ts";
 import { type LinkDeps, LinkSession, type LinkTiming, type MoveStep } from "../link-session.ts";
 import type { UnsupportedPeers } from "../unsupported-peers.ts";
+import { type BucketAliases, decodeAliases, encodeAliases } from "./bucket-aliases.ts";
 import {
   areShared,
   deniedBothWays,
@@ -91,6 +94,7 @@ const maxNoticeBytes = 8 * 1024;
 
 export interface LeafnodeDeps extends LinkDeps {
   readonly leafnodes: Leafnodes<LeafnodeSession>;
+  readonly bucketAliases: BucketAliases;
   readonly unsupported: UnsupportedPeers;
   /**
    * The INFO that this server sends to leaf nodes and hubs. The session adds the per-link fields.
@@ -150,6 +154,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   isSpoke = false;
   isIsolated = false;
   permissions: LeafnodePermissions = unrestricted;
+  /** The subjects that the peer, as this server's hub, leads into a bucket. */
+  hubAliases: readonly BucketAlias[] = [];
+  #advertisedAliases: JsonObject = {};
   #takesHeaders = false;
   /** The peer announced `midge_imports`. Only the dialling side knows this. */
   protected peerNegotiatesImports = false;
@@ -343,6 +350,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.reportStreams(account);
     this.register(account, this.#slotOptions(account));
     this.own.leafnodes.join(this);
+    this.advertiseAliases();
     this.sendLine(`LS+ ${this.own.leafnodes.loopSubjectOf(account)}`);
     if (this.own.hasGateways) {
       this.sendLine(`LS+ ${acrossGateways}`);
@@ -567,6 +575,48 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return isValid;
   }
 
+  // --- the subjects that a hub leads into buckets
+
+  protected abstract resendInfo(more: Partial<LinkInfo>): void;
+
+  /** nats-server gets none, because it limits the length of INFO and would not use them. */
+  advertiseAliases(): void {
+    if (this.account === null || this.isSpoke || !this.isMovable || this.connection.isClosed) {
+      return;
+    }
+    const found = this.own.bucketAliases.of(this.account);
+    const { json, isComplete } = encodeAliases(found.aliases, this.#inForce.incoming);
+    if (!(found.isComplete && isComplete)) {
+      const what = "Too many mappings and imports to advertise all that lead into buckets";
+      this.log("warn", `${what}: responders on the leaf node can be made to reply into the others`);
+    }
+    if (!sameValue(json, this.#advertisedAliases)) {
+      this.#advertisedAliases = json;
+      this.resendInfo({ bucketAliases: json });
+    }
+  }
+
+  protected takeHubAliases({ bucketAliases }: LinkInfo): void {
+    if (this.account !== null && this.isSpoke && bucketAliases !== null) {
+      this.hubAliases = decodeAliases(bucketAliases, this.#inForce.outgoing);
+      this.own.bucketAliases.onHubChanged(this.account);
+    }
+  }
+
+  keysAtHub(subject: string): readonly string[] {
+    const keys = aliasedKeys(this.hubAliases, subject);
+    return keys.length > 0 && this.maySend(subject) ? keys : [];
+  }
+
+  #dropAliases(account: Account): void {
+    if (this.hubAliases.length > 0) {
+      this.own.bucketAliases.onHubChanged(account);
+    }
+    if (this.own.leafnodes.countOf(account) === 0) {
+      this.own.bucketAliases.forget(account);
+    }
+  }
+
   // --- the peer's interest
 
   protected onLine(line: string): boolean {
@@ -738,6 +788,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     if (this.isRegistered) {
       this.#imports?.[Symbol.dispose]();
       this.own.leafnodes.leave(this);
+      if (this.account !== null) {
+        this.#dropAliases(this.account);
+      }
       this.#renegotiateOthers();
       this.own.left(this, reason);
     }

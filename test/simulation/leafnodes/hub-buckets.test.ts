@@ -15,8 +15,9 @@ const layouts = [
   "a leaf cluster",
   "a chain of leaf nodes",
   "a restricted link in a chain",
+  "a hub that dials",
 ] as const;
-type Layout = (typeof layouts)[number];
+type Layout = (typeof layouts)[number] | "a leaf node with imports";
 
 const user = (name: string, permissions?: object): string =>
   JSON.stringify({ user: name, password: name, permissions });
@@ -26,14 +27,18 @@ const cluster = (name: string, members: readonly number[]): string =>
   `cluster { name: ${name}, port: 6222, routes: [${members.map((at) => `"nats://${ip(at)}:6222"`)}] }`;
 
 /** In APP, `cfg.*` is mapped into the bucket, and `shared.*` is imported into another one. */
+const intoBucket = '"cfg.*": "$KV.b.{{wildcard(1)}}"';
 const hubAccounts = `accounts {
-  APP { jetstream: enabled, mappings { "cfg.*": "$KV.b.{{wildcard(1)}}" }
+  APP { jetstream: enabled, mappings { ${intoBucket} }
     imports: [{ service: { account: STORE, subject: "$KV.b.*" }, to: "shared.*" },
       { service: { account: STORE, subject: "$JS.API.>" }, to: "$JS.store.API.>" }]
     users: [${user("cfg")}, ${user("link")}] }
   STORE { jetstream: enabled, exports: [{ service: "$KV.b.*" }, { service: "$JS.API.>" }]
     users: [${user("shared")}] }
+  FAR { imports: [{ service: { account: STORE, subject: "$KV.b.*" }, to: "far.*" }]
+    users: [${user("far")}] }
 }`;
+const hubConfig = `jetstream { store_dir: /data }\nleafnodes { port: 7422 }\n${hubAccounts}`;
 
 function startLeafnodes(servers: ConfiguredServers, layout: Layout, ann: string, more: string) {
   const users = `authorization { users: [${ann}, ${user("free")}] }`;
@@ -50,6 +55,20 @@ function startLeafnodes(servers: ConfiguredServers, layout: Layout, ann: string,
       leaf,
       `${isOfLink ? `authorization { users: [${user("ann")}] }` : users}\n${hub}`,
     );
+  } else if (layout === "a hub that dials") {
+    servers.start(leaf, `${users}\nleafnodes { port: 7422 }`);
+  } else if (layout === "a leaf node with imports") {
+    const accounts = `accounts {
+      LINKED { exports: [{ service: "time" }, { service: "here" }, { service: "cfg.*" }], users: [${user("free")}] }
+      USERS { users: [${ann}], imports: [{ service: { account: LINKED, subject: "time" } },
+        { service: { account: LINKED, subject: "here" } },
+        { service: { account: LINKED, subject: "cfg.*" }, to: "my.*" }] }
+    }`;
+    const remotes = ["LINKED", "USERS"].map(
+      (name) =>
+        `{ url: "nats://${name === "USERS" ? "far:far" : "link:link"}@${ip(0)}:7422", account: ${name} }`,
+    );
+    servers.start(leaf, `${accounts}\nleafnodes { remotes: [${remotes}] }`);
   } else {
     servers.start(leaf, `${users}\nleafnodes { ${remote("link", 0, more)} }`);
   }
@@ -61,10 +80,10 @@ async function start(layout: Layout, permissions: object, ofRemote = "") {
   const hubs = layout === "a hub cluster" ? [0, 1, 2] : [0];
   for (const at of hubs) {
     const routes = hubs.length > 1 ? cluster("H", hubs) : "";
-    servers.start(
-      at,
-      `jetstream { store_dir: /data }\nleafnodes { port: 7422 }\n${routes}\n${hubAccounts}`,
-    );
+    const dials = remote("free", leaf, "hub: true, account: APP");
+    const config =
+      layout === "a hub that dials" ? hubConfig.replace("port: 7422", dials) : hubConfig;
+    servers.start(at, `${config}\n${routes}`);
   }
   startLeafnodes(servers, layout, user("ann", permissions), ofRemote);
   await servers.run(3000);
@@ -85,6 +104,16 @@ async function start(layout: Layout, permissions: object, ofRemote = "") {
     requests.push(message);
     admins.cfg.publish(message.reply, "noon");
   });
+  /** Starts a responder for "here", whose requests do not reach the hub. */
+  const respondLocally = async (): Promise<void> => {
+    const service = servers.client(
+      /cluster$|chain/.test(layout) && hubs.length === 1 ? middle : leaf,
+      "free",
+    );
+    await servers.run(100);
+    service.subscribe("here", ({ reply }) => service.publish(reply, "noon"));
+    await servers.run(100);
+  };
   /** Whether the key "price" of that bucket has changed after the message. */
   const changes = async (
     prefix: keyof typeof admins,
@@ -97,7 +126,7 @@ async function start(layout: Layout, permissions: object, ofRemote = "") {
     return (await request(admins[prefix], "$JS.API.DIRECT.GET.KV_b.$KV.b.price"))?.body !== "100";
   };
   await servers.run(100);
-  return { servers, admins, ann, changes, request, requests };
+  return { servers, admins, ann, changes, request, requests, respondLocally };
 }
 
 describe.each([...layouts])("with %s", (layout) => {
@@ -115,7 +144,14 @@ describe.each([...layouts])("with %s", (layout) => {
       await changes(prefix, `${prefix}.own`, "x", "", "Nats-Rollup: sub\r\n"),
     ]).toEqual([isChanged, isChanged, isChanged, false]);
     const violations = servers.complaints(0).filter((line) => line.includes("Publish Violation"));
-    expect(violations).toHaveLength(isChanged ? 0 : 3);
+    expect(violations).toHaveLength(isChanged ? 0 : 2);
+  });
+
+  test("a responder below the hub replies only to the user's own keys", async () => {
+    const { changes, respondLocally } = await start(layout, { publish: ["here", "shared.price"] });
+    await respondLocally();
+    expect(await changes("cfg", "here", "", "cfg.price")).toBe(false);
+    expect(await changes("shared", "here", "", "shared.price")).toBe(true);
   });
 
   test("other replies and rollups work, and the mark is not stored", async () => {
@@ -162,12 +198,85 @@ test("no get carries a stored rollup into the user's own key", async () => {
   expect(await changes("cfg", "$JS.store.API.DIRECT.GET.KV_b.$KV.b.all", "", "cfg.own")).toBe(
     false,
   );
-  expect(servers.complaints(0).join()).toContain('needs permission to publish to "cfg.>"');
+  expect(servers.complaints(leaf).join()).toContain('needs permission to publish to "cfg.>"');
 });
 
 test("an MQTT response topic is checked like a reply subject", async () => {
   const { servers, changes, requests } = await start("one hub server", { publish: ["time"] });
   await changes("cfg", "time", "", "_INBOX.a", "Nmqtt-Reply: cfg.price\r\n");
   expect(requests).toEqual([]);
-  expect(servers.complaints(0).join()).toContain('delivery to "cfg.price" needs permission');
+  expect(servers.complaints(leaf).join()).toContain('delivery to "cfg.price" needs permission');
+});
+
+test.each([
+  ["shared", "time", "far.price", ""],
+  ["shared", "here", "far.price", ""],
+  ["cfg", "here", "my.price", ""],
+  ["cfg", "my.own", "", rollup],
+] as const)(
+  "an import on the leaf node opens no way into %s: %s %s",
+  async (admin, subject, reply, headers) => {
+    const results: boolean[] = [];
+    for (const more of [[], ["my.>", "far.>"]]) {
+      const publish = ["time", "here", "my.own", ...more];
+      const { changes, respondLocally } = await start("a leaf node with imports", { publish });
+      await respondLocally();
+      results.push(await changes(admin, subject, "x", reply, headers));
+    }
+    expect(results).toEqual([false, true]);
+  },
+);
+
+describe.each(["one hub server", "a chain of leaf nodes"] as const)("with %s", (layout) => {
+  const exported = 'exports: [{ service: "$KV.b.*" }';
+  test.each([
+    ["the account", hubConfig, "cfg.price"],
+    [
+      "an exporter",
+      hubConfig
+        .replace(intoBucket, "")
+        .replace("imports: [", 'imports: [{ service: { account: STORE, subject: "in.>" } }, ')
+        .replace(
+          exported,
+          `mappings { ${intoBucket.replace("cfg", "in")} }, ${exported}, { service: "in.>" }`,
+        ),
+      "in.price",
+    ],
+  ])("the leaf node follows reloads of the mappings of %s", async (_, mapped, reply) => {
+    const { servers, admins, ann, respondLocally } = await start(layout, { publish: ["here"] });
+    await respondLocally();
+    let replies = 0;
+    ann.subscribe(reply, () => replies++);
+    admins.cfg.subscribe(reply, () => undefined);
+    const isAnswered = async (config: string): Promise<boolean> => {
+      servers.reload(0, config);
+      await servers.run(500);
+      replies = 0;
+      ann.publish("here", "", reply);
+      await servers.run(100);
+      return replies > 0;
+    };
+    const unmapped = mapped.replace("$KV.b.{{", "plain.{{");
+    for (let round = 0; round < 3; round++) {
+      expect([await isAnswered(unmapped), await isAnswered(mapped)]).toEqual([true, false]);
+    }
+    servers.kill(0);
+    servers.start(0, unmapped);
+    await servers.run(5000);
+    expect([await isAnswered(unmapped), await isAnswered(mapped)]).toEqual([true, false]);
+  });
+});
+
+test("a reply subject that the remote does not export stays usable on the leaf node", async () => {
+  const denied = 'deny_exports: ["cfg.price"]';
+  const { ann, changes, respondLocally } = await start(
+    "one hub server",
+    { publish: ["here"] },
+    denied,
+  );
+  await respondLocally();
+  const replies: string[] = [];
+  ann.subscribe("cfg.price", ({ body }) => replies.push(body));
+  expect(await changes("cfg", "here", "", "cfg.price")).toBe(false);
+  expect(replies).toEqual(["noon"]);
 });
