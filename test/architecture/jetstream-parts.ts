@@ -353,6 +353,7 @@ export const parts: readonly Part[] = [
     publicFiles: [
       "api-call.ts",
       "api-context.ts",
+      "api-executor.ts",
       "api-router.ts",
       "api-subjects.ts",
       "api-watch.ts",
