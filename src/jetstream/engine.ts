@@ -263,7 +263,7 @@ export class Engine {
    */
   start(onReady: () => void): void {
     if (this.#cluster === null && !this.#deps.isOperatorMode) {
-      this.#checkReservations();
+      this.#checkReservedStorage();
     }
     const all = this.stores.find();
     if (!this.#deps.isOperatorMode) {
@@ -470,7 +470,7 @@ export class Engine {
    * Only for configured accounts on a standalone server. A cluster has more storage, and a pushed
    * JWT must not prevent a start.
    */
-  #checkReservations(): void {
+  #checkReservedStorage(): void {
     const enabled = [...this.#accounts.values()].filter(({ isEnabled }) => isEnabled);
     const limits = enabled.map(({ resources }) => resources.granted);
     const error = reservationError(this.resources, limits);

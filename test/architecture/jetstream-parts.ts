@@ -162,6 +162,7 @@ export const parts: readonly Part[] = [
       "stream-name.ts",
       "stream-view.ts",
       "stream.ts",
+      "work-queue/reserved-filters.ts",
     ],
   },
   {
@@ -192,9 +193,7 @@ export const parts: readonly Part[] = [
       "config/consumer-config.ts",
       "config/consumer-defaults.ts",
       "config/dead-letter-config.ts",
-      "config/former-filters.ts",
       "config/key-order-config.ts",
-      "config/work-queue-filters.ts",
       "consumer-core.ts",
       "consumer-deps.ts",
       "consumer-status.ts",
@@ -221,6 +220,9 @@ export const parts: readonly Part[] = [
       "state/journal-consumer-store.ts",
       "state/order-state.ts",
       "state/removals.ts",
+      "work-queue/former-filters.ts",
+      "work-queue/queue-copies.ts",
+      "work-queue/work-queue-filters.ts",
     ],
   },
   {

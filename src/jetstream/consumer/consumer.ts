@@ -26,7 +26,6 @@ import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
 import { type ConsumerConfig, feedsCopy, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
-import { type FormerFilter, formerFiltersOf, withFormerFilters } from "./config/former-filters.ts";
 import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
 import { type CoreOwner, OwnedCore } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
@@ -35,13 +34,6 @@ import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import type { AckFailover, ConsumerFailover } from "./failover-hooks.ts";
-import {
-  goesBack,
-  hasFilter,
-  type OnPrepared,
-  prepareFilterChange,
-  provesAcknowledged,
-} from "./filter-change.ts";
 import { InactivityWatch } from "./inactivity-watch.ts";
 import { LimitMeter, type LimitUse } from "./limit-use.ts";
 import type { MissedMessages } from "./missed-messages.ts";
@@ -49,7 +41,6 @@ import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
 import type { BusyKey } from "./order/order-status.ts";
 import { Pacing } from "./pacing.ts";
-import { type PassedJobs, passedJobsOf } from "./passed-jobs.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
@@ -74,6 +65,19 @@ import {
   nothingUnfinished,
   type Unfinished,
 } from "./stream-removals.ts";
+import { provesAcknowledged } from "./work-queue/acknowledgement-proof.ts";
+import {
+  goesBack,
+  hasFilter,
+  type OnPrepared,
+  prepareFilterChange,
+} from "./work-queue/filter-change.ts";
+import {
+  type FormerFilter,
+  formerFiltersOf,
+  withFormerFilters,
+} from "./work-queue/former-filters.ts";
+import { type PassedJobs, passedJobsOf } from "./work-queue/passed-jobs.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";

@@ -63,7 +63,7 @@ export interface ProposedStream {
   readonly term: number;
 }
 
-export interface Reservation extends Disposable {
+export interface RestorePlacement extends Disposable {
   /** The server of the first replica. */
   readonly peer: PeerId;
   readonly cluster: string;
@@ -110,7 +110,7 @@ export class StreamPlacement {
     config: StreamConfig,
     near: NearClusters,
     excluded: readonly PeerId[],
-  ): Result<Reservation, ApiError> {
+  ): Result<RestorePlacement, ApiError> {
     const wanted = excluded.length === 0 ? config : { ...config, replicas: 1 };
     const chosen = this.#choose("", wanted, { staying: [], excluded }, near);
     if (!chosen.ok) {

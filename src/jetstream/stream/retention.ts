@@ -18,6 +18,7 @@ import { RetentionPauses, type RetentionPausesDeps } from "./retention-pauses.ts
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import { WaitingRemovals } from "./waiting-removals.ts";
+import { isFinished, isWorker } from "./work-queue/finished-jobs.ts";
 
 /** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;
@@ -399,39 +400,6 @@ function merged(ranges: readonly Range[], added: Range): Range[] {
     }
   }
   return [...apart, apart.length === ranges.length ? added : { from, upTo }];
-}
-
-/** Whether a work queue's listener is a running consumer that does not feed a mirror or source. */
-function isWorker(listener: StreamListener): boolean {
-  return listener.isSourcing !== true && listener.provesAcknowledged !== undefined;
-}
-
-/**
- * Whether a worker proves that it has acknowledged the job. A copy's acknowledgement counts only if
- * no worker's filter matches, because the job may have been skipped, and none did within the last
- * hour. `isJustCopied` is set while a copy acknowledges the job, which its state may not show yet.
- */
-function isFinished(
-  groups: readonly FilterGroup[],
-  job: MessageView,
-  isJustCopied: boolean,
-): boolean {
-  let hasWorker = false;
-  let reservations: StreamListener["reservations"];
-  let isCopied = isJustCopied;
-  for (const group of groups) {
-    for (const listener of group.listeners) {
-      if (!isWorker(listener)) {
-        isCopied ||= listener.provesAcknowledged?.(job) === true;
-        reservations ??= listener.reservations;
-      } else if (listener.provesAcknowledged?.(job) === true) {
-        return true;
-      } else {
-        hasWorker = true;
-      }
-    }
-  }
-  return isCopied && !hasWorker && reservations?.reserves(job) !== true;
 }
 
 function isNeededBy(

@@ -17,8 +17,9 @@ import type { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
 import type { RetentionPauses } from "./retention-pauses.ts";
 import type { Scans } from "./scans.ts";
-import type { Reservation, StreamListener } from "./stream-listener.ts";
+import type { StreamListener } from "./stream-listener.ts";
 import type { StreamLoad } from "./stream-load.ts";
+import type { Reservation } from "./work-queue/reserved-filters.ts";
 
 export interface PurgeRequest {
   /** An empty filter means all subjects. */

@@ -15,12 +15,6 @@ export interface Backlog {
   removedMany(sequences: readonly number[]): void;
 }
 
-/**
- * A pattern of a departed worker, after the wall time at which its reservation ends. The time is 0
- * if the hour has not begun: the worker is still running, or the queue was just restored.
- */
-export type Reservation = readonly [untilMillis: number, pattern: string];
-
 /** The jobs of a work queue that wait for a worker to return, and that no copy may drain. */
 export interface JobReservations {
   readonly isEmpty: boolean;

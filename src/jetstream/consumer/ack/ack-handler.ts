@@ -8,9 +8,9 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import { type PassingMessage, replyOf } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
-import { formerFiltersOf } from "../config/former-filters.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { AckConfirmer, AckFailover } from "../failover-hooks.ts";
+import { formerFiltersOf } from "../work-queue/former-filters.ts";
 import { AckNumbers } from "./ack-subject.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);

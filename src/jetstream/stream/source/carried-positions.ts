@@ -15,9 +15,9 @@ import {
 import { isMigrationCopy, migrationSourcesKey } from "../../../protocol/migration-copy.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { sourceKind } from "../config/stream-config-json.ts";
+import { withReservations } from "../work-queue/reserved-filters.ts";
 import { mirrorState, positionIn } from "./mirror-position.ts";
 import { OriginHistory } from "./origin-history.ts";
-import { withReservations } from "./reserved-filters.ts";
 import { type HashOf, sourceIndexName } from "./source-header.ts";
 import { startOf } from "./source-start.ts";
 import { detailsOf, newPosition, type Position, positionsState } from "./stored-position.ts";

@@ -10,7 +10,7 @@ import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { parseJson } from "../../../formats/json-fields.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import type { StreamCore } from "../stream-core.ts";
-import { keepingReservations } from "./reserved-filters.ts";
+import { keepingReservations } from "../work-queue/reserved-filters.ts";
 import { completeState } from "./stored-position.ts";
 
 /** The journal is rewritten when its appended states exceed this. */

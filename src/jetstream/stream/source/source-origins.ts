@@ -10,17 +10,17 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { StreamDeps } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import type { Reservation } from "../stream-listener.ts";
+import {
+  keepingReservations,
+  type Reservation,
+  reservationsIn,
+  reservedPatterns,
+  withReservations,
+} from "../work-queue/reserved-filters.ts";
 import { migratedOrigins, restoredStartMicros } from "./carried-positions.ts";
 import { Mirror } from "./mirror.ts";
 import { isCopyIn, positionIn } from "./mirror-position.ts";
 import { encodeOrigins, OriginJournal } from "./origin-journal.ts";
-import {
-  keepingReservations,
-  reservationsIn,
-  reservedPatterns,
-  withReservations,
-} from "./reserved-filters.ts";
 import { nameInHeaders, parseSourceHeader, sourceIndexName } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
 import type { SourceReader, SourceStatus } from "./source-reader.ts";

@@ -13,7 +13,7 @@ export const maxDownloads = 32;
 /** Read-ahead leaves the other requests to readers that are waiting. */
 const maxAheadDownloads = 16;
 export const maxQueuedDownloads = 4096;
-/** The most that each kind of reservation may take, however large the cache is. */
+/** The most that each kind of download may reserve, however large the cache is. */
 const maxReservedBytes = 64 * 1024 * 1024;
 /**
  * The limit on ranges that a sequential reader has left. They serve redeliveries, and readers that
@@ -22,7 +22,7 @@ const maxReservedBytes = 64 * 1024 * 1024;
 const maxPassedBytes = 16 * 1024 * 1024;
 const sweepMillis = 1000;
 /**
- * The number of sweeps after which an unread range loses its reservation, and after which an unused
+ * The number of sweeps after which an unread range is no longer reserved, and after which an unused
  * one is dropped.
  */
 const maxUnreadSweeps = { demanded: 2, ahead: 5 } as const;
@@ -34,10 +34,10 @@ const maxIdleSweeps = 30;
 const maxRepeatedBytes = 4 * 1024 * 1024;
 const stalledSweeps = 2;
 
-type Reservation = "demanded" | "ahead";
+type DownloadKind = "demanded" | "ahead";
 
 interface Transfer {
-  readonly reservation: Reservation;
+  readonly kind: DownloadKind;
   requests: number;
   sweeps: number;
 }
@@ -85,7 +85,7 @@ export class DownloadCache {
   readonly #running: Map<Download, Transfer> = new Map();
   /** The requests in flight, including those whose result is no longer wanted. */
   #requests = 0;
-  readonly #reserved: Readonly<Record<Reservation, Group>> = {
+  readonly #reserved: Readonly<Record<DownloadKind, Group>> = {
     demanded: new Group(),
     ahead: new Group(),
   };
@@ -201,9 +201,9 @@ export class DownloadCache {
     }
   }
 
-  #start(download: Download, reservation: Reservation): void {
-    const transfer = { reservation, requests: 0, sweeps: 0 };
-    this.#reserved[reservation].add(download);
+  #start(download: Download, kind: DownloadKind): void {
+    const transfer = { kind, requests: 0, sweeps: 0 };
+    this.#reserved[kind].add(download);
     this.#running.set(download, transfer);
     this.#makeSpace();
     this.#sweeper.repeat(this.#timers, sweepMillis, () => this.#sweep());
@@ -222,7 +222,7 @@ export class DownloadCache {
       if (hasEnded && this.#running.delete(download)) {
         if (!(result instanceof Uint8Array)) {
           this.#drop(download);
-        } else if (transfer.reservation === "demanded" && !download.isAwaited) {
+        } else if (transfer.kind === "demanded" && !download.isAwaited) {
           // It may never be read, and must not delay the queue.
           this.markRead(download);
         }
@@ -263,10 +263,10 @@ export class DownloadCache {
     this.#repeatStalled();
     this.#age(this.#used);
     this.#age(this.#passed);
-    for (const reservation of ["demanded", "ahead"] as const) {
-      for (const download of this.#reserved[reservation].members) {
+    for (const kind of ["demanded", "ahead"] as const) {
+      for (const download of this.#reserved[kind].members) {
         const isLate =
-          !this.#running.has(download) && ++download.idleSweeps >= maxUnreadSweeps[reservation];
+          !this.#running.has(download) && ++download.idleSweeps >= maxUnreadSweeps[kind];
         if (isLate && this.#unreserve(download)) {
           this.#used.add(download);
         }

@@ -1,7 +1,7 @@
 // Tests that the filters which a work queue treats as taken follow the changes of its consumers.
 
 import { describe, expect, spyOn, test } from "bun:test";
-import { WorkQueueFilters } from "../../../../src/jetstream/consumer/config/work-queue-filters.ts";
+import { WorkQueueFilters } from "../../../../src/jetstream/consumer/work-queue/work-queue-filters.ts";
 import { ip } from "../../cluster/configured-servers.ts";
 import { CopySites } from "../support/copy-sites.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";

@@ -2,7 +2,7 @@
 // every job, and the queue must remove a job only when both have finished it.
 
 import { describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { WorkQueueFilters } from "../../../../src/jetstream/consumer/config/work-queue-filters.ts";
+import { WorkQueueFilters } from "../../../../src/jetstream/consumer/work-queue/work-queue-filters.ts";
 import { presentIn } from "../../../support/sequences/stream-steps.ts";
 import { ip } from "../../cluster/configured-servers.ts";
 import type { Received } from "../../host/simulated-client.ts";

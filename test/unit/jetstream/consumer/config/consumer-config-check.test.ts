@@ -12,7 +12,7 @@ import {
   withConsumerDefaults,
   withLifetime,
 } from "../../../../../src/jetstream/consumer/config/consumer-defaults.ts";
-import { WorkQueueFilters } from "../../../../../src/jetstream/consumer/config/work-queue-filters.ts";
+import { WorkQueueFilters } from "../../../../../src/jetstream/consumer/work-queue/work-queue-filters.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { crossed, tangled } from "../../../../support/wildcard-lists.ts";
 import { plainConfig } from "../../stream/stream-rig.ts";

@@ -1,14 +1,14 @@
 // Remembers for an hour the filters of a work queue's workers that were deleted or changed. Mirrors
 // and sources drain no job that those match, so that a deployment can recreate a consumer.
 
-import { Timer } from "../../base/timer.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Timers } from "../../ports/timers.ts";
-import { isValidSubject } from "../../subjects/subject.ts";
-import { anyTail } from "../../subjects/tokens.ts";
-import type { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import type { Reservation } from "../stream/stream-listener.ts";
+import { Timer } from "../../../base/timer.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import { isValidSubject } from "../../../subjects/subject.ts";
+import { anyTail } from "../../../subjects/tokens.ts";
+import type { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import type { Reservation } from "../../stream/work-queue/reserved-filters.ts";
 import { maxReservedPatterns, PatternCover } from "./pattern-cover.ts";
 
 const reservationMillis = 3_600_000;

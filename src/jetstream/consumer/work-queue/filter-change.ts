@@ -1,21 +1,17 @@
 // Decides what a change of filter means for the messages that a consumer has already passed.
 
-import type { Gradual } from "../../base/gradual.ts";
-import { accepted, type Result, refused } from "../../base/result.ts";
-import { SequenceSet } from "../../base/sequence-set.ts";
-import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
-import { firstExisting } from "../store/message-reads.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import { type ConsumerConfig, feedsCopy, filtersOf } from "./config/consumer-config.ts";
-import {
-  type FormerFilter,
-  formerFiltersOf,
-  withoutFormerFilters,
-  withReplacedFilter,
-} from "./config/former-filters.ts";
-import type { ConsumerCore } from "./consumer-core.ts";
-import { maxBackloggedSetBytes } from "./state/order-state.ts";
+import type { Gradual } from "../../../base/gradual.ts";
+import { accepted, type Result, refused } from "../../../base/result.ts";
+import { SequenceSet } from "../../../base/sequence-set.ts";
+import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
+import { firstExisting } from "../../store/message-reads.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { type ConsumerConfig, feedsCopy, filtersOf } from "../config/consumer-config.ts";
+import type { ConsumerCore } from "../consumer-core.ts";
+import { maxBackloggedSetBytes } from "../state/order-state.ts";
+import { matchedAlways } from "./acknowledgement-proof.ts";
+import { formerFiltersOf, withoutFormerFilters, withReplacedFilter } from "./former-filters.ts";
 
 /** The most jobs that one step of the search for passed jobs reads. */
 const maxReadsPerStep = 256;
@@ -113,30 +109,4 @@ function* findPassedJobs(
     }
   }
   return jobs;
-}
-
-/** See `StreamListener.provesAcknowledged`. */
-export function provesAcknowledged(
-  { ledger, config, awaitsAcks }: ConsumerCore,
-  formerFilters: readonly FormerFilter[],
-  message: MessageView,
-): boolean {
-  const { sequence } = message;
-  return (
-    ledger.provesAcknowledged(sequence, awaitsAcks) &&
-    // This policy passes matching messages without delivering them.
-    config.deliverPolicy !== "last_per_subject" &&
-    matchedAlways(formerFilters, message)
-  );
-}
-
-/** Whether the message matches each filter under which the consumer may have passed it. */
-function matchedAlways(formerFilters: readonly FormerFilter[], message: MessageView): boolean {
-  const { sequence, bytes, subjectStart, subjectLength } = message;
-  for (const { upTo, filter } of formerFilters) {
-    if (sequence <= upTo && filter?.matchesAt(bytes, subjectStart, subjectLength) !== true) {
-      return false;
-    }
-  }
-  return true;
 }

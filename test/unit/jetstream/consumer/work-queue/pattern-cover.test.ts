@@ -4,11 +4,11 @@ import { expect, test } from "bun:test";
 import {
   maxReservedPatterns,
   PatternCover,
-} from "../../../../src/jetstream/assets/pattern-cover.ts";
-import { isSubset } from "../../../../src/subjects/overlap.ts";
-import { isValidSubject } from "../../../../src/subjects/subject.ts";
-import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
-import { seeds } from "../../../support/seeds.ts";
+} from "../../../../../src/jetstream/consumer/work-queue/pattern-cover.ts";
+import { isSubset } from "../../../../../src/subjects/overlap.ts";
+import { isValidSubject } from "../../../../../src/subjects/subject.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { seeds } from "../../../../support/seeds.ts";
 
 /** Returns `count` patterns, with a number in place of each "N". */
 function numbered(form: string, count: number): readonly string[] {

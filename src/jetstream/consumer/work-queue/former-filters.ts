@@ -4,7 +4,7 @@
 import { utf8Length } from "../../../base/text.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
-import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
+import { type ConsumerConfig, filtersOf } from "../config/consumer-config.ts";
 
 /**
  * The record is in the metadata, so that it is stored, replicated and backed up atomically with the

@@ -2,10 +2,10 @@
 // of newer jobs. They are the ledger's backlog, which is stored and replicated like that of a
 // consumer with ordering per key. Such a consumer delivers them by itself.
 
-import { describeMessage, type ReadResult, readMessage } from "../store/message-reads.ts";
-import { MessageView } from "../store/message-view.ts";
-import type { ConsumerCore } from "./consumer-core.ts";
-import type { CursorOrder } from "./cursor.ts";
+import { describeMessage, type ReadResult, readMessage } from "../../store/message-reads.ts";
+import { MessageView } from "../../store/message-view.ts";
+import type { ConsumerCore } from "../consumer-core.ts";
+import type { CursorOrder } from "../cursor.ts";
 
 /** The most backlogged jobs that are checked in one turn after the filter has changed again. */
 const maxCheckedPerTurn = 1024;

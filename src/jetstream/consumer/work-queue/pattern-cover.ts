@@ -2,8 +2,8 @@
 // each until its own time. A full list replaces its most similar patterns with what they have in
 // common, such as `q.task.*` for `q.task.1` and `q.task.2`.
 
-import { isSubsetOfTokens } from "../../subjects/overlap.ts";
-import { anyTail, anyToken, separator, tokensOf } from "../../subjects/tokens.ts";
+import { isSubsetOfTokens } from "../../../subjects/overlap.ts";
+import { anyTail, anyToken, separator, tokensOf } from "../../../subjects/tokens.ts";
 
 export const maxReservedPatterns = 32;
 /** A longer list of new patterns is first reduced to one, which takes linear time. */

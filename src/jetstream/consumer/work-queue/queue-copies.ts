@@ -2,14 +2,13 @@
 // The queue stores the record of such workers even while it has no copy, so that the record
 // survives restarts, changes of leader and restores.
 
-import type { Clock } from "../../ports/clock.ts";
-import type { Timers } from "../../ports/timers.ts";
-import type { ApiConsumer } from "../api/api-context.ts";
-import { feedsCopy, filtersOf } from "../consumer/config/consumer-config.ts";
-import type { Consumer } from "../consumer/consumer.ts";
-import type { MessageView } from "../store/message-view.ts";
-import type { StreamAccess } from "../stream/stream-access.ts";
-import type { JobReservations } from "../stream/stream-listener.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import type { MessageView } from "../../store/message-view.ts";
+import type { StreamAccess } from "../../stream/stream-access.ts";
+import type { JobReservations } from "../../stream/stream-listener.ts";
+import { feedsCopy, filtersOf } from "../config/consumer-config.ts";
+import type { Consumer } from "../consumer.ts";
 import { FormerWorkers } from "./former-workers.ts";
 
 export class QueueCopies implements JobReservations {
@@ -53,7 +52,7 @@ export class QueueCopies implements JobReservations {
    * that they have a worker's waiting jobs, which therefore stay until the next worker comes.
    * Returns null if there is nothing to wait for.
    */
-  onLeaving({ name, config }: ApiConsumer): Promise<unknown> | null {
+  onLeaving({ name, config }: Pick<Consumer, "name" | "config">): Promise<unknown> | null {
     if (feedsCopy(config)) {
       return null;
     }

@@ -5,7 +5,7 @@ import { OverlapBudget, overlapLimitText } from "../../../subjects/overlap-budge
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { anyTail } from "../../../subjects/tokens.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
-import { type ConsumerConfig, feedsCopy, filtersOf } from "./consumer-config.ts";
+import { type ConsumerConfig, feedsCopy, filtersOf } from "../config/consumer-config.ts";
 
 interface NamedConfig {
   readonly name: string;

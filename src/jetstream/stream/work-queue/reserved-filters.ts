@@ -2,7 +2,11 @@
 // fourth element of its `origins` state, which is journaled, replicated and backed up with the
 // stream. Release 1.11 ignores that element.
 
-import type { Reservation } from "../stream-listener.ts";
+/**
+ * A pattern of a departed worker, after the wall time at which its reservation ends. The time is 0
+ * if the hour has not begun: the worker is still running, or the queue was just restored.
+ */
+export type Reservation = readonly [untilMillis: number, pattern: string];
 
 const reservationsAt = 3;
 /** The elements before the reservations, in a stream without positions. */
