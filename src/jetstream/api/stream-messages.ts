@@ -24,7 +24,7 @@ import { attemptRead } from "../store/unreadable.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import { keepsExpired } from "../stream/durable-state.ts";
 import { indexedSequence, locate, needsSearch } from "../stream/read/located-get.ts";
-import { missingMessageError } from "../stream/requested-removals.ts";
+import { missingMessageError } from "../stream/removal/requested-removals.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";

@@ -11,13 +11,13 @@ import type { ApiError } from "../api-error.ts";
 import { deadlineNowNanos } from "../deadline-time.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import type { StreamLimit } from "../stream/limit-removals.ts";
 import {
   type Inheritance,
   type ReceiverState,
   type Reportable,
   statesOf,
 } from "../stream/receiver-state.ts";
+import type { StreamLimit } from "../stream/removal/limit-removals.ts";
 import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";

@@ -14,7 +14,7 @@ import { type AccountClient, noSubscription } from "../client/account-client.ts"
 import { isReservedDestination } from "../reserved-destination.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
-import type { RemovalGuard } from "../stream/protected-messages.ts";
+import type { RemovalGuard } from "../stream/removal/protected-messages.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import type { DeadLetterStatus } from "./consumer-status.ts";
 import {

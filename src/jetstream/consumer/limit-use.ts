@@ -8,7 +8,7 @@ import { MessageView } from "../store/message-view.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { describedTraitsOf, headerTrait } from "../stream/header-traits.ts";
-import type { LimitName } from "../stream/limit-removals.ts";
+import type { LimitName } from "../stream/removal/limit-removals.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ConsumerCore } from "./consumer-core.ts";

@@ -3,7 +3,7 @@
 
 import { plural } from "../../base/plural.ts";
 import { metadataSettings } from "../../formats/metadata-settings.ts";
-import { type LimitName, limitNames, type StreamLimit } from "../stream/limit-removals.ts";
+import { type LimitName, limitNames, type StreamLimit } from "../stream/removal/limit-removals.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { OneShotTimer, type TimerDeps } from "./one-shot-timer.ts";
 

@@ -1,7 +1,7 @@
 // Updates a running consumer when its stream removes messages: its cursor, its ledger and its count
 // of missed messages.
 
-import { type StreamLimit, streamLimit } from "../stream/limit-removals.ts";
+import { type StreamLimit, streamLimit } from "../stream/removal/limit-removals.ts";
 import type { OwnedCore } from "./consumer-core.ts";
 import { applyPurge, applyPurgeProgress, applyRemoval } from "./state/removals.ts";
 

@@ -8,7 +8,7 @@ import { localBytesOf } from "../store/store-tier.ts";
 import type { FilterGroups } from "./filter-groups.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import type { MessageDraft, SubjectGroup } from "./publish/message-draft.ts";
-import type { Removal } from "./removal.ts";
+import type { Removal } from "./removal/removal.ts";
 import type { Origins } from "./source/source-origins.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StorageBudget } from "./stream-deps.ts";

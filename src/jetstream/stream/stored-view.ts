@@ -13,11 +13,11 @@ import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
-import type { MessageAges } from "./message-ages.ts";
 import type { DuplicateWindow } from "./publish/duplicate-window.ts";
 import type { IdHash } from "./publish/id-hash.ts";
 import type { RemovedIds } from "./publish/removed-ids.ts";
 import type { RecoveredStream } from "./recovery.ts";
+import type { MessageAges } from "./removal/message-ages.ts";
 import type { StreamDeps } from "./stream-deps.ts";
 import type { RetentionView } from "./stream-view.ts";
 

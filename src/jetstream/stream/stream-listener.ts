@@ -3,7 +3,7 @@
 
 import type { MessageView } from "../store/message-view.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
-import type { StreamLimit } from "./limit-removals.ts";
+import type { StreamLimit } from "./removal/limit-removals.ts";
 
 /**
  * A count of undelivered messages that follows bulk removals, so that it never has to be repeated.

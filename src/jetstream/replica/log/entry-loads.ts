@@ -4,7 +4,7 @@
 import { hasWildcard } from "../../../subjects/subject.ts";
 import type { RemovalLoads } from "../../store/removal-loads.ts";
 import { MessageDraft } from "../../stream/publish/message-draft.ts";
-import { probePurge } from "../../stream/requested-removals.ts";
+import { probePurge } from "../../stream/removal/requested-removals.ts";
 import type { Stream } from "../../stream/stream.ts";
 import { ChangesReader, isChanges } from "./changes-reader.ts";
 import { entryKind, isPurgeStep } from "./entry-layout.ts";

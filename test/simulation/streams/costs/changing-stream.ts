@@ -5,7 +5,7 @@ import { expect } from "bun:test";
 import { required } from "../../../../src/base/assert.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
-import { maxIndividualNotifications } from "../../../../src/jetstream/stream/removal.ts";
+import { maxIndividualNotifications } from "../../../../src/jetstream/stream/removal/removal.ts";
 import { interleavedTurns } from "../../host/short-turns.ts";
 import type { LargeStream } from "../support/large-stream.ts";
 import { succeeded } from "../support/stored-files.ts";

@@ -1,7 +1,7 @@
 // Tests consumers' start positions, their pending counts, and the state that survives a restart.
 
 import { expect, test } from "bun:test";
-import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
+import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/removal/gradual-changes.ts";
 import { ConsumerRig, type Received, seconds } from "./consumer-rig.ts";
 
 const second = 1_000_000_000;

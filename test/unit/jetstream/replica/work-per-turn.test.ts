@@ -4,8 +4,8 @@
 
 import { describe, expect, test } from "bun:test";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import { MessageDraft } from "../../../../src/jetstream/stream/publish/message-draft.ts";
+import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/removal/gradual-changes.ts";
 import { StreamRig, TestListener } from "../stream/stream-rig.ts";
 import { ManualCommitRig } from "./manual-commit-rig.ts";
 

@@ -2,23 +2,23 @@
 // on the stream's leader. Limits on count and size are in limit-planner.ts, and limits on age in
 // expiry.ts.
 
-import { unreachable } from "../../base/assert.ts";
-import type { Gradual } from "../../base/gradual.ts";
-import { TextBytes } from "../../base/text-bytes.ts";
-import type { Timers } from "../../ports/timers.ts";
-import { maxStepCost } from "../store/index/search-costs.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import type { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
-import type { StreamConfig } from "./config/stream-config.ts";
-import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
+import { unreachable } from "../../../base/assert.ts";
+import type { Gradual } from "../../../base/gradual.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import { maxStepCost } from "../../store/index/search-costs.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import type { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead, unavailableOrRethrow } from "../../store/unreadable.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
+import type { FilterGroup, FilterGroups } from "../filter-groups.ts";
+import type { RemoveEntry, StreamEntry } from "../stream-entry.ts";
+import type { StreamListener } from "../stream-listener.ts";
+import { isFinished, isWorker } from "../work-queue/finished-jobs.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 import { RetentionPauses, type RetentionPausesDeps } from "./retention-pauses.ts";
-import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
-import type { StreamListener } from "./stream-listener.ts";
 import { WaitingRemovals } from "./waiting-removals.ts";
-import { isFinished, isWorker } from "./work-queue/finished-jobs.ts";
 
 /** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;

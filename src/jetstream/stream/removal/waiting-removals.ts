@@ -2,8 +2,8 @@
 // load. If the server crashes first, the stream removes them when its consumers have been
 // recovered.
 
-import { TicketQueue } from "../../base/ticket-queue.ts";
-import type { MessageStore } from "../store/message-store.ts";
+import { TicketQueue } from "../../../base/ticket-queue.ts";
+import type { MessageStore } from "../../store/message-store.ts";
 
 /**
  * Acknowledged messages of a stream that wait for loads. Further ones are removed with blocking

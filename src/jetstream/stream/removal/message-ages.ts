@@ -3,20 +3,20 @@
 // as younger only on evidence: a step of the local clock, or a measured difference from another
 // replica's. It never counts as younger than when it was first seen.
 
-import { microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
-import { goDuration } from "../../formats/go-time.ts";
-import type { Clock } from "../../ports/clock.ts";
+import { microsPerMilli, microsPerSecond } from "../../../base/time-units.ts";
+import { goDuration } from "../../../formats/go-time.ts";
+import type { Clock } from "../../../ports/clock.ts";
 import {
   type ClockPeriod,
   type ClockShifts,
   storedTimeIn,
   timestampIn,
-} from "../store/clock-shifts.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import { MessageClock } from "./publish/message-clock.ts";
-import type { StreamEntry } from "./stream-entry.ts";
+} from "../../store/clock-shifts.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { MessageClock } from "../publish/message-clock.ts";
+import type { StreamEntry } from "../stream-entry.ts";
 
 /**
  * Another server's timestamps are taken as they are if they differ from the local clock by less

@@ -1,10 +1,10 @@
 import { expect, spyOn, test } from "bun:test";
-import { encodeConsumerDescription } from "../../../../src/jetstream/consumer/config/consumer-config-json.ts";
-import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
-import { consumerChange } from "../../../../src/jetstream/replica/log/entry-layout.ts";
-import { UnreadableError } from "../../../../src/jetstream/store/unreadable.ts";
-import { askedConfig } from "../consumer/consumer-rig.ts";
-import { StreamRig, TestListener } from "./stream-rig.ts";
+import { encodeConsumerDescription } from "../../../../../src/jetstream/consumer/config/consumer-config-json.ts";
+import { ConsumerReplica } from "../../../../../src/jetstream/replica/consumer-replica.ts";
+import { consumerChange } from "../../../../../src/jetstream/replica/log/entry-layout.ts";
+import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
+import { askedConfig } from "../../consumer/consumer-rig.ts";
+import { StreamRig, TestListener } from "../stream-rig.ts";
 
 /** A worker that has acknowledged every job. */
 class Worker extends TestListener {

@@ -2,8 +2,8 @@
 // max_bytes, so that consumers learn the cause when the removal is applied. The log does not record
 // causes, so a follower knows none, and only the server that decided a removal can count it.
 
-import { clearList, countBelow } from "../../base/lists.ts";
-import type { MessageStore } from "../store/message-store.ts";
+import { clearList, countBelow } from "../../../base/lists.ts";
+import type { MessageStore } from "../../store/message-store.ts";
 
 export const limitNames = ["max_age", "max_msgs", "max_bytes"] as const;
 export type LimitName = (typeof limitNames)[number];

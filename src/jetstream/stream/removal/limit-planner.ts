@@ -3,22 +3,22 @@
 // keeps exactly what an unreplicated one keeps. A publish either replaces the messages of its
 // subject, or its evictions are proposed directly after it and its acknowledgement waits for them.
 
-import { TextBytes } from "../../base/text-bytes.ts";
-import { hasWildcardBytes } from "../../subjects/subject.ts";
-import { WalkPosition } from "../../subjects/subject-walk.ts";
-import { endOfRange, maxStepCost } from "../store/index/search-costs.ts";
-import { endOfCached } from "../store/message-reads.ts";
-import type { MessageStore, SubjectTotals } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
-import type { Committer, OnCommitted } from "./committer.ts";
-import type { StreamConfig } from "./config/stream-config.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
+import { hasWildcardBytes } from "../../../subjects/subject.ts";
+import { WalkPosition } from "../../../subjects/subject-walk.ts";
+import { endOfRange, maxStepCost } from "../../store/index/search-costs.ts";
+import { endOfCached } from "../../store/message-reads.ts";
+import type { MessageStore, SubjectTotals } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead, unavailableOrRethrow } from "../../store/unreadable.ts";
+import type { Committer, OnCommitted } from "../committer.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
+import type { MessageDraft } from "../publish/message-draft.ts";
+import type { BatchEntry, Removed, StreamEntry } from "../stream-entry.ts";
+import type { RetentionView } from "../stream-view.ts";
 import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
 import { type LimitRemovals, type StreamLimit, streamLimit } from "./limit-removals.ts";
-import type { MessageDraft } from "./publish/message-draft.ts";
-import type { BatchEntry, Removed, StreamEntry } from "./stream-entry.ts";
-import type { RetentionView } from "./stream-view.ts";
 
 /**
  * The most subjects that one step compares with the per-subject limit. That takes about a

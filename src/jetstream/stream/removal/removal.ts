@@ -2,18 +2,18 @@
 // Only apply.ts calls it. A removal that fails to read a message does not throw. It is handed to
 // `onUnfinished`, to be applied again later.
 
-import { TextBytes } from "../../base/text-bytes.ts";
-import { hasWildcard } from "../../subjects/subject.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead, UnreadableError, unavailableOrRethrow } from "../store/unreadable.ts";
-import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
+import { hasWildcard } from "../../../subjects/subject.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead, UnreadableError, unavailableOrRethrow } from "../../store/unreadable.ts";
+import type { FilterGroup, FilterGroups } from "../filter-groups.ts";
+import type { RemovedIds } from "../publish/removed-ids.ts";
+import type { ScheduleTable } from "../schedule/schedule-table.ts";
+import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "../stream-entry.ts";
+import type { StreamListener } from "../stream-listener.ts";
 import type { LimitRemovals, StreamLimit } from "./limit-removals.ts";
-import type { RemovedIds } from "./publish/removed-ids.ts";
-import type { ScheduleTable } from "./schedule/schedule-table.ts";
-import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entry.ts";
-import type { StreamListener } from "./stream-listener.ts";
 
 /**
  * Up to this many removals are reported to listeners individually. More are reported as one purge.

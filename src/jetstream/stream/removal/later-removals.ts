@@ -3,10 +3,10 @@
 // applied in part is applied again on this server alone: it is already committed, and other
 // replicas have applied it.
 
-import { Timer } from "../../base/timer.ts";
-import type { Timers } from "../../ports/timers.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import type { PurgeEntry, RemoveEntry, StreamEntry } from "./stream-entry.ts";
+import { Timer } from "../../../base/timer.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import type { PurgeEntry, RemoveEntry, StreamEntry } from "../stream-entry.ts";
 
 /**
  * The most purges, and separately the most single removals, that are queued for a retry. Further

@@ -1,9 +1,9 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import { maxBatchMessages } from "../../../../src/jetstream/store/index/removal-batch.ts";
-import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
-import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
-import type { PurgeRequest } from "../../../../src/jetstream/stream/stream-access.ts";
-import { StreamRig, TestListener } from "./stream-rig.ts";
+import { maxBatchMessages } from "../../../../../src/jetstream/store/index/removal-batch.ts";
+import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
+import { maxRemovalsPerStep } from "../../../../../src/jetstream/stream/removal/gradual-changes.ts";
+import type { PurgeRequest } from "../../../../../src/jetstream/stream/stream-access.ts";
+import { StreamRig, TestListener } from "../stream-rig.ts";
 
 const stored = 5000;
 const subjects = ["s.a", "s.b.1", "s.b.2", "s.c"];

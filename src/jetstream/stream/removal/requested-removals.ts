@@ -1,25 +1,25 @@
 // Handles requests to delete one message or to purge a stream. The caller is notified when the
 // removal is durable, or with an error if some messages could not be read.
 
-import type { Gradual } from "../../base/gradual.ts";
-import { TextBytes } from "../../base/text-bytes.ts";
-import type { Timers } from "../../ports/timers.ts";
-import { hasWildcard } from "../../subjects/subject.ts";
-import { WalkPosition } from "../../subjects/subject-walk.ts";
-import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
-import { averageRecordCost, endOfRange, maxStepCost } from "../store/index/search-costs.ts";
-import { describeMessage } from "../store/message-reads.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead, UnreadableError } from "../store/unreadable.ts";
-import type { Committer, OnCommitted } from "./committer.ts";
-import type { StreamConfig } from "./config/stream-config.ts";
+import type { Gradual } from "../../../base/gradual.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import { hasWildcard } from "../../../subjects/subject.ts";
+import { WalkPosition } from "../../../subjects/subject-walk.ts";
+import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
+import { averageRecordCost, endOfRange, maxStepCost } from "../../store/index/search-costs.ts";
+import { describeMessage } from "../../store/message-reads.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead, UnreadableError } from "../../store/unreadable.ts";
+import type { Committer, OnCommitted } from "../committer.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
+import { stepWith } from "../scans.ts";
+import type { OnPurged, OnStreamDone, PurgeRequest } from "../stream-access.ts";
+import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "../stream-entry.ts";
 import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
 import { type Cut, cutBehind, firstKept, loadRange } from "./purge-plan.ts";
-import { stepWith } from "./scans.ts";
-import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
-import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "./stream-entry.ts";
 
 export interface RemovalTarget {
   readonly store: MessageStore;

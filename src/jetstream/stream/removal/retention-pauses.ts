@@ -2,17 +2,17 @@
 // so that a job that moves between two streams is in the backup of at least one. A pause exists
 // only in the leader's memory. If it ends early, its client learns of that and starts again.
 
-import { SequenceSet } from "../../base/sequence-set.ts";
-import { TextBytes } from "../../base/text-bytes.ts";
-import { Timer } from "../../base/timer.ts";
-import type { Timers } from "../../ports/timers.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import { attemptRead } from "../store/unreadable.ts";
-import type { StreamConfig } from "./config/stream-config.ts";
+import { SequenceSet } from "../../../base/sequence-set.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
+import { Timer } from "../../../base/timer.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { attemptRead } from "../../store/unreadable.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
+import type { MessageDraft } from "../publish/message-draft.ts";
+import type { StreamView } from "../stream-view.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import type { MessageDraft } from "./publish/message-draft.ts";
-import type { StreamView } from "./stream-view.ts";
 
 /** Kept messages count towards the stream's limits, so overlapping pauses share this time. */
 const maxPauseMillis = 30_000;

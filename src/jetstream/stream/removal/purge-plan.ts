@@ -1,18 +1,18 @@
 // Translates a purge request, which may give a number of messages to keep, into an entry that
 // removes all messages on the filter's subjects below a sequence.
 
-import { atOnce, type Gradual } from "../../base/gradual.ts";
-import { firstWhere } from "../../base/lists.ts";
-import { blockBytes } from "../../storage/block/block.ts";
-import { recordOverhead } from "../../storage/log/record.ts";
-import { hasWildcard } from "../../subjects/subject.ts";
-import { linkCost, maxStepCost } from "../store/index/search-costs.ts";
-import { largestJump, type MessageStore } from "../store/message-store.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import { coldSequence } from "../store/unreadable.ts";
+import { atOnce, type Gradual } from "../../../base/gradual.ts";
+import { firstWhere } from "../../../base/lists.ts";
+import { blockBytes } from "../../../storage/block/block.ts";
+import { recordOverhead } from "../../../storage/log/record.ts";
+import { hasWildcard } from "../../../subjects/subject.ts";
+import { linkCost, maxStepCost } from "../../store/index/search-costs.ts";
+import { largestJump, type MessageStore } from "../../store/message-store.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { coldSequence } from "../../store/unreadable.ts";
+import type { PurgeRequest } from "../stream-access.ts";
+import type { PurgeEntry } from "../stream-entry.ts";
 import { maxIndividualNotifications } from "./removal.ts";
-import type { PurgeRequest } from "./stream-access.ts";
-import type { PurgeEntry } from "./stream-entry.ts";
 
 /**
  * Returns null if nothing would be removed. `lastSequence` includes messages that are still in

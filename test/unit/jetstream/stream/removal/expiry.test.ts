@@ -1,6 +1,6 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import { TtlDeadlines } from "../../../../src/jetstream/stream/ttl-deadlines.ts";
-import { StreamRig, TestListener } from "./stream-rig.ts";
+import { TtlDeadlines } from "../../../../../src/jetstream/stream/removal/ttl-deadlines.ts";
+import { StreamRig, TestListener } from "../stream-rig.ts";
 
 const second = 1_000_000_000n;
 

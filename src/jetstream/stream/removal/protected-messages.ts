@@ -1,8 +1,8 @@
 // Tracks expired messages whose removal is delayed because a consumer must first store a dead
 // letter for them. This file does not know where dead letters go or why a message is being removed.
 
-import type { FilterGroups } from "./filter-groups.ts";
-import type { StreamListener } from "./stream-listener.ts";
+import type { FilterGroups } from "../filter-groups.ts";
+import type { StreamListener } from "../stream-listener.ts";
 
 /**
  * While this many messages are protected, expiry pauses and the stream keeps its other expired

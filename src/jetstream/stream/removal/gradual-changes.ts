@@ -1,11 +1,11 @@
 // Runs changes that touch too many messages for one turn: at most one step per turn, and one change
 // after the other.
 
-import type { JobQueue } from "../../base/scheduler.ts";
-import { maxBatchMessages } from "../store/index/removal-batch.ts";
-import { averageRecordCost, maxStepCost } from "../store/index/search-costs.ts";
-import type { StoreSearch, StoreState } from "../store/message-store.ts";
-import type { Committer } from "./committer.ts";
+import type { JobQueue } from "../../../base/scheduler.ts";
+import { maxBatchMessages } from "../../store/index/removal-batch.ts";
+import { averageRecordCost, maxStepCost } from "../../store/index/search-costs.ts";
+import type { StoreSearch, StoreState } from "../../store/message-store.ts";
+import type { Committer } from "../committer.ts";
 
 /** The most messages that one step removes one by one. That takes a few milliseconds at most. */
 export const maxRemovalsPerStep = 250;

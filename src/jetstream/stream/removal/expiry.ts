@@ -2,29 +2,29 @@
 // using one timer per stream. If the stream has subject delete markers enabled, the last message of
 // a subject is replaced by a marker.
 
-import type { JobQueue } from "../../base/scheduler.ts";
-import { TextBytes } from "../../base/text-bytes.ts";
-import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
-import { Timer } from "../../base/timer.ts";
-import { goDuration } from "../../formats/go-time.ts";
-import type { Timers } from "../../ports/timers.ts";
-import { headerBlock } from "../../protocol/headers.ts";
-import { keepsExpired } from "../../protocol/migration-copy.ts";
-import { endOfRange } from "../store/index/search-costs.ts";
-import { endOfCached } from "../store/message-reads.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead } from "../store/unreadable.ts";
-import type { Committer, OnCommitted } from "./committer.ts";
-import { describedTraitsOf, headerTrait } from "./header-traits.ts";
+import type { JobQueue } from "../../../base/scheduler.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
+import { bigNanosPerMicro, microsPerMilli } from "../../../base/time-units.ts";
+import { Timer } from "../../../base/timer.ts";
+import { goDuration } from "../../../formats/go-time.ts";
+import type { Timers } from "../../../ports/timers.ts";
+import { headerBlock } from "../../../protocol/headers.ts";
+import { keepsExpired } from "../../../protocol/migration-copy.ts";
+import { endOfRange } from "../../store/index/search-costs.ts";
+import { endOfCached } from "../../store/message-reads.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead } from "../../store/unreadable.ts";
+import type { Committer, OnCommitted } from "../committer.ts";
+import { describedTraitsOf, headerTrait } from "../header-traits.ts";
+import { MessageDraft } from "../publish/message-draft.ts";
+import type { StoredView } from "../stored-view.ts";
+import type { Removed, StreamEntry } from "../stream-entry.ts";
+import type { RetentionView } from "../stream-view.ts";
 import type { LimitRemovals } from "./limit-removals.ts";
 import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
 import type { ProtectedMessages } from "./protected-messages.ts";
-import { MessageDraft } from "./publish/message-draft.ts";
-import type { StoredView } from "./stored-view.ts";
-import type { Removed, StreamEntry } from "./stream-entry.ts";
-import type { RetentionView } from "./stream-view.ts";
 import { TtlDeadlines } from "./ttl-deadlines.ts";
 
 /** The minimum timer delay. Messages that expire within it are removed together. */

@@ -2,10 +2,10 @@
 // Once those are known to be wrong, this file scans the messages in steps and keeps a queue of
 // corrected deadlines instead.
 
-import { DeadlineQueue } from "../../base/deadline-queue.ts";
-import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
-import { SubjectFilter } from "../store/subject-filter.ts";
+import { DeadlineQueue } from "../../../base/deadline-queue.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
 import type { MessageAges } from "./message-ages.ts";
 
 /** The most messages whose deadlines are corrected in one step. */
