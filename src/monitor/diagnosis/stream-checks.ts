@@ -1,7 +1,7 @@
 // Checks a stream: the files of one replica, its quorum, and the state that only its leader knows.
 
 import { plural } from "../../base/plural.ts";
-import { nanosPerSecond } from "../../base/time-units.ts";
+import { nanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { LostQuorum, SharedHost } from "../../jetstream/public/status.ts";
 import { type Finding, formatRanges, nearLimit } from "./diagnostic.ts";
@@ -38,6 +38,8 @@ export interface OriginSample {
   readonly error: string;
   /** The time since the last contact; negative if there has been none. */
   readonly silentNanos: number;
+  /** The heartbeat interval of the origin's consumer. Absent if the sample comes from /jsz. */
+  readonly heartbeatMillis?: number;
   /** Absent if the sample comes from /jsz. */
   readonly lag?: { readonly messages: number; readonly notGainingMillis: number };
   /** The amount by which a mirror's sequences exceed its origin's. */
@@ -203,9 +205,10 @@ function followerFinding(stream: StreamName, follower: FollowerSample): Finding 
 
 function* checkOrigin(
   stream: StreamName,
-  { name, error, silentNanos, lag }: OriginSample,
+  { name, error, silentNanos, heartbeatMillis = 0, lag }: OriginSample,
 ): Iterable<Finding> {
-  if (error !== "" || silentNanos < 0 || silentNanos > silentSeconds * nanosPerSecond) {
+  const usualNanos = Math.max(silentSeconds * nanosPerSecond, 2 * heartbeatMillis * nanosPerMilli);
+  if (error !== "" || silentNanos < 0 || silentNanos > usualNanos) {
     const seconds = Math.round(silentNanos / nanosPerSecond);
     const silence =
       silentNanos < 0

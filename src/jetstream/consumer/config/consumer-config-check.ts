@@ -3,7 +3,7 @@
 
 import { containedError } from "../../../base/input-guard.ts";
 import { utf8Bytes, utf8Length } from "../../../base/text.ts";
-import { bigNanosPerMilli } from "../../../base/time-units.ts";
+import { bigNanosPerMilli, bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { invalidValueReason } from "../../../formats/metadata-settings.ts";
@@ -27,6 +27,7 @@ import { type ConsumerLimits, flowControlHeartbeatNanos } from "./consumer-defau
 import { checkKeyOrder, checkKeyOrderUpdate } from "./key-order-config.ts";
 
 const minHeartbeatNanos = 100n * bigNanosPerMilli;
+const slowestFlowControlHeartbeatNanos = 60n * bigNanosPerSecond;
 export const groupName: RegExp = /^[a-zA-Z0-9/_=-]{1,16}$/;
 const wholeNumber = /^[+-]?\d+$/;
 
@@ -123,8 +124,11 @@ function checkFlowControlPolicy(config: ConsumerConfig): ApiError | null {
     [config.deliverSubject === "", apiErrors.consumerAckFcRequiresPush],
     [!config.flowControl, apiErrors.consumerAckFcRequiresFc],
     [
-      config.idleHeartbeatNanos !== flowControlHeartbeatNanos,
-      apiErrors.streamInvalidConfig("flow control ack policy heartbeat needs to be 1s"),
+      config.idleHeartbeatNanos < flowControlHeartbeatNanos ||
+        config.idleHeartbeatNanos > slowestFlowControlHeartbeatNanos,
+      apiErrors.streamInvalidConfig(
+        "flow control ack policy heartbeat needs to be between 1s and 1m0s",
+      ),
     ],
     [config.maxAckPending <= 0, apiErrors.consumerAckFcRequiresMaxAckPending],
     [hasAckWait, apiErrors.consumerAckFcRequiresNoAckWait],

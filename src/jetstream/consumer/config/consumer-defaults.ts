@@ -18,7 +18,7 @@ const defaultAckWaitNanos = 30n * bigNanosPerSecond;
 const defaultPinnedNanos = 120n * bigNanosPerSecond;
 const defaultMaxAckPending = 1000;
 const defaultMaxWaiting = 512;
-/** The heartbeat interval of a consumer with ack policy "flow_control". */
+/** The default and shortest heartbeat interval of a consumer with ack policy "flow_control". */
 export const flowControlHeartbeatNanos: bigint = bigNanosPerSecond;
 /** The default inactive threshold of an ephemeral consumer. */
 const ephemeralThresholdNanos = 5n * bigNanosPerSecond;
@@ -48,7 +48,7 @@ export function withConsumerDefaults(
   }
   if (draft.ackPolicy === "flow_control" && !isPedantic) {
     draft.flowControl = true;
-    draft.idleHeartbeatNanos = flowControlHeartbeatNanos;
+    draft.idleHeartbeatNanos ||= flowControlHeartbeatNanos;
   }
   return accepted(draft);
 }

@@ -25,6 +25,8 @@ import { status } from "./status-headers.ts";
 const tokenLength = 4;
 /** The delay before delivery is retried when a subscriber exists but did not receive a message. */
 const retryMillis = 1000;
+/** With ack policy "flow_control", acknowledgements are requested at least this often. */
+const ackRequestMillis = 1000;
 /** A longer server ID of a mirror or source is ignored. */
 const maxReaderLength = 64;
 const wholeNumber = /^\d+$/;
@@ -268,11 +270,13 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     }
     this.#heartbeatSince = since;
     const millisLeft = (): number => Math.ceil(this.#sentAt + intervalMillis - core.now);
+    const stepMillis =
+      core.config.ackPolicy === "flow_control" ? ackRequestMillis : Number.POSITIVE_INFINITY;
     const onDue = (): void => {
       const left = millisLeft();
       if (left > 0) {
-        this.#heartbeatTimer.after(left, onDue);
-        this.#requestAcksWhileBusy();
+        this.#heartbeatTimer.after(Math.min(left, stepMillis), onDue);
+        this.#requestAcksBetweenHeartbeats();
         return;
       }
       if (this.isActive && this.#paced?.replacesHeartbeat() !== true) {
@@ -280,15 +284,15 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
       }
       this.#awaitHeartbeat(core.now);
     };
-    this.#heartbeatTimer.after(millisLeft(), onDue);
+    this.#heartbeatTimer.after(Math.min(millisLeft(), stepMillis), onDue);
   }
 
   /**
-   * Called when deliveries postpone a heartbeat. Under steady traffic, a copy would otherwise
+   * Called while no heartbeat is due. Under steady traffic or with a long interval, a copy would otherwise
    * acknowledge only at `max_ack_pending`, and its origin would keep that many finished messages.
    * A heartbeat cannot be sent instead, because it tells the copy that it has caught up.
    */
-  #requestAcksWhileBusy(): void {
+  #requestAcksBetweenHeartbeats(): void {
     const flow = this.#flow;
     if (flow === null || !this.isActive || !this.#awaitsFlowAcks) {
       return;

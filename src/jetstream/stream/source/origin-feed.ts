@@ -51,6 +51,7 @@ export class OriginFeed {
   readonly consumer: string;
   /** Whether the consumer keeps its position, and the origin may delete confirmed messages. */
   readonly isDurable: boolean;
+  readonly heartbeatMillis: number;
   /** The origin sequence of the last message taken or compared. */
   position = 0;
   /** The last thing received was a heartbeat that announces a message. */
@@ -77,6 +78,7 @@ export class OriginFeed {
 
   constructor(consumer: OriginConsumer, isPaced: boolean, deps: FeedDeps) {
     this.isDurable = isDurable(consumer);
+    this.heartbeatMillis = consumer.heartbeatMillis;
     this.consumer = consumer.name;
     this.#deliveredInStream = consumer.deliveredSequence;
     this.#isPaced = isPaced;

@@ -62,8 +62,10 @@ const silenceMillis = 4_000;
  * differ.
  */
 const namedSilenceMillis = 10_000;
+/** A consumer may be silent for at least this many of its heartbeat intervals. */
+const silentHeartbeats = 3;
 /**
- * The same after a durable consumer has announced a large message, which a new request would make
+ * Like `silenceMillis`, but after a durable consumer has announced a large message, which a new request would make
  * it send again. Such a consumer resumes by itself after a break.
  */
 const announcedSilenceMillis = 120_000;
@@ -125,6 +127,8 @@ export interface SourceStatus
   readonly sinceRepeatMillis?: number;
   /** The time since the origin was last heard from, or null if it never was. */
   readonly activeNanos: bigint | null;
+  /** The heartbeat interval of the origin's consumer, if there is one. */
+  readonly heartbeatMillis?: number;
   readonly error: ApiError | null;
 }
 
@@ -295,6 +299,7 @@ export class SourceReader {
         sinceRepeatMillis: this.#core.clock.wallMillis() - repeatedMillis,
       }),
       activeNanos: activeMillis === null ? null : BigInt(Math.round(activeMillis * 1_000_000)),
+      ...(this.#feed !== null && { heartbeatMillis: this.#feed.heartbeatMillis }),
       error: this.#error ?? this.#stallError(now),
       filterSubject: source.filterSubject,
       subjectTransforms: source.subjectTransforms,
@@ -616,8 +621,10 @@ export class SourceReader {
       contact.relax();
     }
     const usualMillis = this.#sink.source.consumer === null ? silenceMillis : namedSilenceMillis;
-    const maxMillis =
-      this.isDurable && this.#feed?.isAnnounced ? announcedSilenceMillis : usualMillis;
+    const maxMillis = Math.max(
+      this.isDurable && this.#feed?.isAnnounced ? announcedSilenceMillis : usualMillis,
+      silentHeartbeats * (this.#feed?.heartbeatMillis ?? 0),
+    );
     if (this.#state === "reading" && contact.isOverdue(contact.lastSeenAt ?? 0, maxMillis)) {
       // The messages may be queued beyond this server's link. They then arrive before the response,
       // which ends the search.

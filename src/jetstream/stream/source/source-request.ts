@@ -2,7 +2,7 @@
 // consumer on the origin, and parses the responses. The origin may be in another account or domain.
 
 import { utf8Text } from "../../../base/bytes.ts";
-import { bigNanosPerMicro, nanosPerSecond } from "../../../base/time-units.ts";
+import { bigNanosPerMicro, nanosPerMilli, nanosPerSecond } from "../../../base/time-units.ts";
 import { exactInteger } from "../../../formats/exact-json.ts";
 import { goTime, parseGoTime } from "../../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
@@ -56,6 +56,7 @@ export interface OriginConsumer {
   readonly name: string;
   readonly deliverSubject: string;
   readonly ackPolicy: string;
+  readonly heartbeatMillis: number;
   readonly filters: readonly string[];
   /**
    * The last stream sequence that the consumer has delivered, not counting unacknowledged messages.
@@ -202,6 +203,7 @@ export function parseResponse(body: Uint8Array): OriginResponse | null {
     name,
     deliverSubject: configured.string("deliver_subject", ""),
     ackPolicy: configured.string("ack_policy", ""),
+    heartbeatMillis: configured.number("idle_heartbeat", 0) / nanosPerMilli,
     filters: [configured.string("filter_subject", ""), ...configured.array("filter_subjects")]
       .filter((filter) => typeof filter === "string")
       .filter(isValidSubject),

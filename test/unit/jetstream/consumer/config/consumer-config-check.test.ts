@@ -55,6 +55,8 @@ test.each<readonly [number, Changes, Partial<StreamConfig>?]>([
   [10184, { backoffNanos: [-1n] }],
   [10183, { ackWaitNanos: -1n }],
   [10218, { ackPolicy: "flow_control" }],
+  [10052, { ...push, ackPolicy: "flow_control", idleHeartbeatNanos: seconds(1) - 1n }],
+  [10052, { ...push, ackPolicy: "flow_control", idleHeartbeatNanos: seconds(60) + 1n }],
   [10220, { ...push, ackPolicy: "flow_control", maxAckPending: -1 }],
   [10221, { ...push, ackPolicy: "flow_control", ackWaitNanos: seconds(1) }],
   [10222, { ...push, ackPolicy: "flow_control", maxDeliver: 2 }],
