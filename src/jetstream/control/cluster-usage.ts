@@ -91,7 +91,7 @@ export class ClusterUsage implements Disposable {
    */
   of(account: AccountAssets, totals: ReadonlyMap<number, StreamTotals>): AccountUsage {
     const usage = sumOf([this.#here(account), ...this.#others(account.name)]);
-    const { granted } = account.resources;
+    const { granted, isTiered } = account.resources;
     const shown = (tier: TierUsage, reserved: StreamTotals): Omit<AccountUsage, "limits"> => ({
       memory: tier.memory,
       storage: tier.storage,
@@ -103,10 +103,12 @@ export class ClusterUsage implements Disposable {
     });
     const all = { ...noStreams };
     const byReplicas = new Map([...totals].filter(([, { streams }]) => streams > 0));
-    for (const { streams, memory, file } of byReplicas.values()) {
+    for (const [replicas, { streams, memory, file }] of byReplicas) {
+      // Without tiers, each replica's reservation counts towards the account's limit.
+      const copies = isTiered ? 1 : Math.max(replicas, 1);
       all.streams += streams;
-      all.memory += memory;
-      all.file += file;
+      all.memory += copies * memory;
+      all.file += copies * file;
     }
     const tiers = new Set([...Object.keys(usage).map(Number), ...byReplicas.keys()]);
     const byTier = new Map(

@@ -202,7 +202,7 @@ test("an account's usage and limits are totals across all servers", async () => 
     expect({ streams, consumers, storage, reserved }).toEqual({
       streams: 2,
       consumers: 2,
-      reserved: 5000,
+      reserved: 3 * 5000,
       storage: 3 * (state?.bytes ?? 0),
     });
     await cluster.ask(0, "$JS.API.STREAM.UPDATE.O", { ...alone, max_bytes: 700 }, done);
