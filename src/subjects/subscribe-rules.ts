@@ -4,7 +4,7 @@
 import { accepted, type Result, refused } from "../base/result.ts";
 import { isSubset } from "./overlap.ts";
 import { PatternTrie } from "./pattern-trie.ts";
-import { hasWildcard, isValidSubject } from "./subject.ts";
+import { hasWildcard, isValidSubject, isValidSubscription } from "./subject.ts";
 
 /**
  * A permission entry such as "foo.* v1.>": a subject pattern and a queue name pattern. A null queue
@@ -56,10 +56,17 @@ export class SubscribeRules {
 
   /**
    * `queue` is "" for a plain subscription. If the allow list names queues for a subject, no other
-   * queue may be joined.
+   * queue may be joined. A deny entry rejects only a subscription that it covers entirely.
    */
   maySubscribe(subject: string, queue: string): boolean {
-    return this.#isAllowed(subject, queue) && !this.#isDenied(subject, queue);
+    return isValidSubscription(subject)
+      ? this.#isAllowed(subject, queue) && !deniesQueue(this.#deny.covering(subject), queue)
+      : this.mayReceive(subject, queue);
+  }
+
+  /** Like `maySubscribe` for a message's subject, so denying `foo.*` also denies the literal `foo.>`. */
+  mayReceive(subject: string, queue: string): boolean {
+    return this.#isAllowed(subject, queue) && !deniesQueue(this.#deny.match(subject), queue);
   }
 
   /**
@@ -68,10 +75,7 @@ export class SubscribeRules {
    */
   needsDenyFilter(subject: string, queue: string): boolean {
     return (
-      (queue !== "" || hasWildcard(subject)) &&
-      this.#deny
-        .colliding(subject)
-        .some((named) => named === null || (queue !== "" && isQueueNamed(queue, named)))
+      (queue !== "" || hasWildcard(subject)) && deniesQueue(this.#deny.colliding(subject), queue)
     );
   }
 
@@ -82,11 +86,7 @@ export class SubscribeRules {
       .map((entry) => entry.subject);
   }
 
-  /**
-   * An allow entry must cover the whole subscription: `foo.*` does not allow `foo.>`. nats-server
-   * does allow it, because it treats `>` as a literal token, but that would grant subjects that the
-   * list excludes.
-   */
+  /** An allow entry must cover the whole subscription: `foo.*` does not allow `foo.>`. */
   #isAllowed(subject: string, queue: string): boolean {
     if (this.#allow === null) {
       return true;
@@ -97,16 +97,11 @@ export class SubscribeRules {
       ? queues.some((entry) => isQueueNamed(queue, entry))
       : queues.length < named.length;
   }
+}
 
-  /**
-   * Deny entries are matched with the subscription's wildcards as literal tokens, so denying
-   * `foo.*` also rejects `foo.>`.
-   */
-  #isDenied(subject: string, queue: string): boolean {
-    return this.#deny
-      .match(subject)
-      .some((named) => named === null || (queue !== "" && isQueueNamed(queue, named)));
-  }
+/** Whether any of these deny entries, given by their queue patterns, applies to `queue`. */
+function deniesQueue(entries: readonly (string | null)[], queue: string): boolean {
+  return entries.some((named) => named === null || (queue !== "" && isQueueNamed(queue, named)));
 }
 
 function isQueueNamed(queue: string, pattern: string): boolean {

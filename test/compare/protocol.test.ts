@@ -180,6 +180,8 @@ const restricted = `authorization { users: [
     subscribe: { allow: ["in.>", "work q.*", "_INBOX.>"], deny: ["in.secret"] } } }
   { user: answerer, password: pw, permissions: {
     publish: { deny: [">"] }, subscribe: ["ask"], allow_responses: true } }
+  { user: deep, password: pw, permissions: {
+    subscribe: { allow: ["in.>", "one.*"], deny: ["in.*"] } } }
   { user: all, password: pw } ] }`;
 
 const joe = { user: "joe", pass: "pw" };
@@ -198,6 +200,14 @@ const restrictedScripts: readonly Script[] = [
     ...joe,
     verbose: true,
   }),
+  {
+    name: "permissions: a * entry does not cover a > subscription",
+    connections: { a: { user: "deep", pass: "pw" }, b: all },
+    steps: [
+      ["a", "SUB one.> 1\r\nSUB in.> 2\r\nSUB in.* 3\r\nSUB in.> q 4\r\nUNSUB 4\r\n"],
+      ["b", "PUB one.a 1\r\nx\r\nPUB in.a 1\r\nx\r\nPUB in.a.b 1\r\nx\r\n"],
+    ],
+  },
   {
     name: "permissions: denied deliveries are filtered",
     connections: { a: joe, b: all },

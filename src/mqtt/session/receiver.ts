@@ -82,7 +82,7 @@ export class Receiver implements Subscriber, GroupMember {
     const [subject, queue] = [message.subject, terms.queue];
     const accepts =
       !this.#device.hasEnded &&
-      permissionSet?.permissions.maySubscribe(subject, queue) !== false &&
+      permissionSet?.permissions.mayReceive(subject, queue) !== false &&
       (terms.qos === 0 || !this.sender.isFull);
     if (accepts) {
       this.sender.send(message, terms);
@@ -191,7 +191,7 @@ export class Receiver implements Subscriber, GroupMember {
       const terms = watching
         .filter(({ subject }) => matches(subject, message.subject))
         .reduce<Terms | undefined>((other, one) => termsOf(message, one, other), undefined);
-      if (terms && session.permissionSet?.permissions.maySubscribe(message.subject, "") !== false) {
+      if (terms && session.permissionSet?.permissions.mayReceive(message.subject, "") !== false) {
         this.sender.send(message, terms);
       }
     }

@@ -201,7 +201,7 @@ export class RetainedReplay {
     if (
       device.hasEnded ||
       this.#replaced.has(message.subject) ||
-      permissionSet?.permissions.maySubscribe(message.subject, "") === false
+      permissionSet?.permissions.mayReceive(message.subject, "") === false
     ) {
       return;
     }

@@ -207,7 +207,7 @@ export class Sender implements Collector {
     }
     const isRepeated = number < (stored?.unsent ?? 0);
     const isDenied =
-      permissionSet?.permissions.maySubscribe(message.subject, delivery.queue) === false;
+      permissionSet?.permissions.mayReceive(message.subject, delivery.queue) === false;
     // A QoS 2 delivery that may have begun must be completed, or the client would keep its packet
     // identifier.
     const isStale =

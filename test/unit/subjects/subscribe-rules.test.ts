@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { parseQueuePattern, SubscribeRules } from "../../../src/subjects/subscribe-rules.ts";
 
 describe("rules for subscribing", () => {
-  // The expected results are those of nats-server 2.15.1, except where a test says otherwise.
+  // The expected results are those of nats-server 2.15.4.
   const rules = new SubscribeRules(
     ["foo.*", "q v1.*", "q2.>", "q2 w", "_INBOX.>"],
     ["foo.b", "foo.z q", "foo.x.>"],
@@ -30,9 +30,19 @@ describe("rules for subscribing", () => {
     expect(rules.maySubscribe(subject, queue)).toBe(may);
   });
 
-  test("do not let a > wildcard pass a narrower allow list, unlike nats-server", () => {
+  test("do not let a > wildcard pass a narrower allow list", () => {
     expect(rules.maySubscribe("foo.>", "")).toBe(false);
     expect(new SubscribeRules(["*"], []).maySubscribe(">", "")).toBe(false);
+  });
+
+  test("filter a > wildcard that a deny entry covers only in part", () => {
+    const denying = new SubscribeRules(null, ["foo.*", "bar.>"]);
+    expect(denying.maySubscribe("foo.>", "")).toBe(true);
+    expect(denying.needsDenyFilter("foo.>", "")).toBe(true);
+    expect(denying.maySubscribe("foo.*", "")).toBe(false);
+    expect(denying.maySubscribe("bar.>", "")).toBe(false);
+    expect(denying.maySubscribe("bar.>.a", "")).toBe(false);
+    expect(denying.mayReceive("foo.>", "")).toBe(false);
   });
 
   test("allow only the named queues of a subject when queues are named", () => {
