@@ -443,6 +443,17 @@ const corrected: readonly ApiRequest[] = [
     "FIX",
     '"subjects":["fix.*"],"retention":"workqueue","consumer_limits":{"max_ack_pending":5}',
   ),
+  ...[5e8, 61e9, 60e9].map(
+    (nanos): ApiRequest => [
+      "CONSUMER.CREATE.FIX.slow",
+      ofFix(
+        "slow",
+        "fix.d",
+        `"ack_policy":"flow_control","deliver_subject":"slow","idle_heartbeat":${nanos}`,
+      ),
+    ],
+  ),
+  update("FIX", '"retention":"workqueue","sources":[{"name":"O","filter_subject":"a..b"}]'),
   ["STREAM.DELETE.FIX", ""],
 ];
 

@@ -69,7 +69,7 @@ export function originRefusal(config: OpenConfig, context: StreamCheckContext): 
       : null) ??
     prefixRefusal(config, context) ??
     (feedsItself(config, context) ? invalid("detected cycle") : null) ??
-    filterRefusal(config)
+    mirrorFilterRefusal(config)
   );
 }
 
@@ -168,6 +168,9 @@ function sourceRefusal(
   }
   if (source.filterSubject !== "" && source.subjectTransforms.length > 0) {
     return sourceErrors.manyFilters;
+  }
+  if (hasInvalidFilter(source)) {
+    return sourceErrors.filter(`invalid subject ${source.filterSubject}`);
   }
   const refusal =
     transformsRefusal(source.subjectTransforms, sourceErrors, false, budget) ??
@@ -319,21 +322,16 @@ function takesSome(subjects: readonly string[], filter: string): boolean {
   return filter === "" || (isValidSubject(filter) && listsOverlap(subjects, [filter]));
 }
 
-/** Validates the `filter_subject` of the mirror and of each source. */
-function filterRefusal(config: OpenConfig): ApiError | null {
-  const { mirror } = config;
-  const isBad = (origin: StreamSourceConfig): boolean =>
-    origin.filterSubject !== "" && !isValidSubject(origin.filterSubject);
-  if (mirror !== null && isBad(mirror)) {
-    const filter = mirror.filterSubject;
-    return apiErrors.streamCreate(`subject filter '${filter}' for the mirror invalid subject`);
-  }
-  const source = config.sources.find(isBad);
-  return source === undefined
-    ? null
-    : apiErrors.streamCreate(
-        `subject filter '${source.filterSubject}' for the source: invalid subject`,
-      );
+function hasInvalidFilter({ filterSubject }: StreamSourceConfig): boolean {
+  return filterSubject !== "" && !isValidSubject(filterSubject);
+}
+
+function mirrorFilterRefusal({ mirror }: OpenConfig): ApiError | null {
+  return mirror !== null && hasInvalidFilter(mirror)
+    ? apiErrors.streamCreate(
+        `subject filter '${mirror.filterSubject}' for the mirror invalid subject`,
+      )
+    : null;
 }
 
 function addNew(set: Set<string>, entry: string): boolean {

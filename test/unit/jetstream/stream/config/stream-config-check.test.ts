@@ -266,6 +266,12 @@ describe("sources", () => {
     expect(refusal({ sources: [{ ...origin, subjectTransforms: transforms }] })).toContain("10147");
   });
 
+  test("must have valid filters", () => {
+    expect(refusal({ sources: [{ ...origin, filterSubject: "a..b" }] })).toBe(
+      "10145 source transform source: invalid subject a..b",
+    );
+  });
+
   test("must not form a cycle", () => {
     const other = { ...plainConfig, name: "T", sources: [{ ...origin, name: "S" }] };
     expect(refusal({ sources: [origin] }, [other])).toBe("10052 detected cycle");
