@@ -52,10 +52,10 @@ test("a user that requires a trusted proxy cannot connect any other way", async 
     trusted: [{ key: proxy.getPublicKey() }],
   });
   const refused = /authorization violation/i;
-  expect(come(server, "far", null)).rejects.toThrow(refused);
+  await expect(come(server, "far", null)).rejects.toThrow(refused);
   const reasons = (): Promise<unknown[]> => listed(server, "state=closed&sort=stop", "reason");
   await waitUntil("the first refusal", async () => (await reasons()).length === 1);
-  expect(come(server, "near", stranger)).rejects.toThrow(refused);
+  await expect(come(server, "near", stranger)).rejects.toThrow(refused);
   await waitUntil("the second refusal", async () => (await reasons()).length === 2);
   expect((await reasons()).sort()).toEqual(["Proxy Not Trusted", "Proxy Required"]);
 

@@ -65,7 +65,7 @@ describe(`accounts in a cluster${skipNote}`, () => {
         return heard.length > 0;
       });
       expect(heard[0]).toBe("from.feed.x 1");
-      expect(taking.request("feed.x", "", { timeout: 500 })).rejects.toThrow("no responders");
+      await expect(taking.request("feed.x", "", { timeout: 500 })).rejects.toThrow("no responders");
     }
   });
 });

@@ -46,7 +46,7 @@ describe(`streams of another server${skipNote}`, () => {
       );
       expect([pending, open]).toEqual([0, 0]);
       expect((await manager.streams.list().next()).map(({ config }) => config.name)).toEqual(["S"]);
-      expect(manager.streams.info("T")).rejects.toThrow("stream not found");
+      await expect(manager.streams.info("T")).rejects.toThrow("stream not found");
     },
   );
 

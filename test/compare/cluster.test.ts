@@ -124,6 +124,6 @@ async function answersRequests(talk: ReplicaMessage): Promise<void> {
     asked.set("Word", "hello");
     const answer = await client.request("ask", "what", { headers: asked, timeout: 2000 });
     expect([answer.string(), answer.headers?.get("Echo")]).toEqual(["what", "hello"]);
-    expect(client.request("nobody", "", { timeout: 2000 })).rejects.toThrow("no responders");
+    await expect(client.request("nobody", "", { timeout: 2000 })).rejects.toThrow("no responders");
   }
 }

@@ -90,7 +90,7 @@ describe(`a supercluster behaves like one server${skipNote}`, () => {
       await staysNear(talk, crews);
       const answer = await everybody[0]?.request("far", "hello", { timeout: 2000 });
       expect([answer?.string(), far]).toEqual(["re hello", ["hello"]]);
-      expect(everybody[0]?.request("nobody", "", { timeout: 2000 })).rejects.toThrow(
+      await expect(everybody[0]?.request("nobody", "", { timeout: 2000 })).rejects.toThrow(
         "no responders",
       );
     },
