@@ -122,9 +122,10 @@ async function shownBy(mesh: ServerMesh, app: NatsConnection): Promise<Record<st
   });
   const at = mesh.at(Number(replicated.leader.slice(1)));
   const page = (await at.page("/jsz?streams=1&consumers=1&raft=1&acc=APP")) as {
-    readonly meta_cluster: object;
+    readonly meta_cluster: { readonly snapshot: object };
     readonly account_details: readonly { readonly stream_detail: readonly Shown[] }[];
   };
+  const metaGroup = page.meta_cluster;
   const details = page.account_details[0]?.stream_detail ?? [];
   const groups = (await at.page("/raftz")) as { readonly SYS: Readonly<Record<string, object>> };
   const { _meta_: meta = {} } = groups.SYS;
@@ -143,7 +144,8 @@ async function shownBy(mesh: ServerMesh, app: NatsConnection): Promise<Record<st
     alone: fieldsOf(await infoOf("STREAM.INFO.O")),
     consumer: fieldsOf(await infoOf("CONSUMER.INFO.S.C")),
     page: fieldsOf({ ...whole, consumer_detail: null }),
-    meta: fieldsOf(page.meta_cluster),
+    // `last_duration` is omitted until the first snapshot, whose time differs between the servers.
+    meta: fieldsOf({ ...metaGroup, snapshot: { ...metaGroup.snapshot, last_duration: 0 } }),
     groups: fieldsOf(always),
     health: await at.page("/healthz"),
   };

@@ -74,14 +74,14 @@ async function transcriptOf(command: readonly string[], operator: TestOperator):
   const authenticator = credsAuthenticator(account.credentials());
   const { port } = mesh.at(1);
   await using client = await connect({ port, authenticator, ignoreClusterUpdates: true });
-  const [first, ...others] = requests;
-  const isThere = async (): Promise<boolean> => {
-    const answer = first && (await ask(client, first).catch(() => null));
-    return answer !== null && answer !== undefined && answer.error === undefined;
+  const hasAllServers = async (): Promise<boolean> => {
+    const answer = await ask(client, create("PROBE", 3)).catch(() => null);
+    return answer !== null && answer.error === undefined;
   };
-  await waitUntil("the first stream", isThere, 30_000);
+  await waitUntil("a stream on three servers", hasAllServers, 30_000);
+  expect(await ask(client, ["STREAM.DELETE.PROBE"])).toMatchObject({ success: true });
   const told: unknown[] = [];
-  for (const request of others) {
+  for (const request of requests) {
     told.push([request[0], shown(await ask(client, request))]);
   }
   const store = async (): Promise<Answer["error"] | null> => {

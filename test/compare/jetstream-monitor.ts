@@ -97,6 +97,8 @@ const requests: readonly SystemRequest[] = [
 /** Intentional differences, as patterns for field paths in any response. */
 const meant: readonly RegExp[] = [
   /\.git_commit\b/,
+  // Midge does not report the algorithms of its keys.
+  /\.key_algorithms\b/,
   // Midge has no such limit unless it is configured.
   /\.limits\.default_max_consumers\b/,
 ];

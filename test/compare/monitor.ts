@@ -116,6 +116,8 @@ const requests: readonly SystemRequest[] = [
 const meant: readonly RegExp[] = [
   // nats-server was built without a commit, and Midge reports the product's name in this field.
   /\.git_commit\b/,
+  // Midge does not report the algorithms of its keys.
+  /\.key_algorithms\b/,
 ];
 
 /**

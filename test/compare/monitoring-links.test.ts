@@ -89,6 +89,8 @@ const userRequests: readonly SystemRequest[] = [
 /** Fields that differ on purpose, by their path in any response. */
 const meant: readonly RegExp[] = [
   /\.git_commit\b/,
+  // Midge does not report the algorithms of its keys.
+  /\.key_algorithms\b/,
   /\.(?:jwt|decoded_jwt|trusted_operators_jwt|trusted_operators_claim)\b/,
   /\.sync_always\b/,
   // Only Midge opens a second gateway connection.

@@ -23,7 +23,7 @@ server_tags: [ "one", "two" ]
 /** Fields that only one of them has, each with its reason. */
 const different: readonly RegExp[] = [
   // These fields depend on the runtime and version of nats-server.
-  /^\.(?:git_commit|go|gomemlimit|gomaxprocs|config_digest|metadata|version)\b/,
+  /^\.(?:git_commit|go|gomemlimit|gomaxprocs|config_digest|key_algorithms|metadata|version)\b/,
   // Midge does not list pending responses between accounts.
   /^\.account_detail\.responses\b/,
 ];
