@@ -443,6 +443,13 @@ const corrected: readonly ApiRequest[] = [
     "FIX",
     '"subjects":["fix.*"],"retention":"workqueue","consumer_limits":{"max_ack_pending":5}',
   ),
+  ...["create", "create"].map(
+    (action): ApiRequest => [
+      "CONSUMER.CREATE.FIX.again",
+      `{"stream_name":"FIX","action":"${action}","config":{"name":"again","ack_policy":"explicit","filter_subject":"fix.e"}}`,
+    ],
+  ),
+  ["CONSUMER.CREATE.FIX.again", ofFix("again", "fix.e", '"ack_policy":"explicit"')],
   ...[5e8, 61e9, 60e9].map(
     (nanos): ApiRequest => [
       "CONSUMER.CREATE.FIX.slow",

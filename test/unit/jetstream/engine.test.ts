@@ -262,7 +262,7 @@ describe("consumers of a stream", () => {
     });
   });
 
-  test("are created idempotently, except ephemeral ones without an inactive threshold", () => {
+  test("are created idempotently", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const repeated = (config: Partial<ConsumerConfig>): number | undefined => {
@@ -270,13 +270,13 @@ describe("consumers of a stream", () => {
       return rig.addConsumer("S", config, "create").failure?.errCode;
     };
     expect(repeated({ durable: "D", name: "D" })).toBeUndefined();
-    expect(repeated({ durable: "", name: "E" })).toBe(10148);
+    expect(repeated({ durable: "", name: "E" })).toBeUndefined();
     const lifetime = { inactiveThresholdNanos: 5_000_000_000n };
     expect(repeated({ durable: "", name: "F", ...lifetime })).toBeUndefined();
     expect(rig.addConsumer("S", { durable: "", name: "E" }).failure).toBeNull();
   });
 
-  test("an ephemeral consumer made durable keeps an inactive threshold until another update omits it", () => {
+  test("an update that adds or omits the durable name sets no inactive threshold", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const threshold = (config: Partial<ConsumerConfig>): bigint | undefined => {
@@ -285,7 +285,6 @@ describe("consumers of a stream", () => {
       return value?.config.inactiveThresholdNanos;
     };
     expect(threshold({ durable: "", inactiveThresholdNanos: 1_000_000_000n })).toBe(1_000_000_000n);
-    expect(threshold({ durable: "E" })).toBe(5_000_000_000n);
     expect(threshold({ durable: "E" })).toBe(0n);
     expect(threshold({ durable: "" })).toBe(0n);
     expect(threshold({ durable: "E" })).toBe(0n);

@@ -54,16 +54,14 @@ export function withConsumerDefaults(
 }
 
 /**
- * Fills in the default inactive threshold. This runs after all other defaults, because a standalone
- * nats-server compares a create request with the existing consumer before applying this one, and so
- * rejects the second of two identical requests. For an update, `former` decides whether the
- * consumer is ephemeral, so one that is made durable keeps a threshold until another is set.
+ * Fills in the default inactive threshold of an ephemeral consumer. For an update, `former` is the
+ * current configuration.
  */
 export function withLifetime(
   config: ConsumerConfig,
   former: ConsumerConfig | null = null,
 ): ConsumerConfig {
-  const isEphemeral = (former ?? config).durable === "";
+  const isEphemeral = config.durable === "" && (former?.durable ?? "") === "";
   // A consumer that had no threshold does not get one from an update.
   const isGiven = isEphemeral && former?.inactiveThresholdNanos !== 0n;
   return isGiven && config.inactiveThresholdNanos <= 0n
