@@ -98,7 +98,7 @@ jobs:
           cache: false
       - name: Install nats-server and the nats CLI
         run: |
-          go install github.com/nats-io/nats-server/v2@v2.15.1
+          go install github.com/nats-io/nats-server/v2@v2.15.4
           go install github.com/nats-io/natscli/nats@v0.5.1
           echo "MIDGE_REFERENCE=$(go env GOPATH)/bin/nats-server" >>"$GITHUB_ENV"
       - name: Compare with nats-server, and run the procedures of the manual

@@ -89,13 +89,13 @@ function* ofAllowLists(options: Options, entries: ConfigEntries): Iterable<Note>
     ].flatMap((permissions) => narrowerEntry(permissions?.subscribe.allow ?? []) ?? []);
     if (entry !== undefined) {
       const path = "name" in owner ? ["accounts", owner.name] : ["authorization"];
-      const reason = `on nats-server, a subscribe permission such as ${goQuote(entry)} also allows ${goQuote(widened(entry))}: if clients subscribe to that, allow it`;
+      const reason = `before nats-server 2.15.4, a subscribe permission such as ${goQuote(entry)} also allows ${goQuote(widened(entry))}: if clients subscribe to that, allow it`;
       yield [nodeOf(entries, ...path), reason];
     }
   }
 }
 
-/** Finds an entry that allows less than it does on nats-server. */
+/** Finds an entry that allows less than it does before nats-server 2.15.4. */
 function narrowerEntry(allow: readonly string[]): string | undefined {
   const subjects = subjectsOfEntries(allow);
   return subjects.find(

@@ -64,7 +64,10 @@ export class SubscribeRules {
       : this.mayReceive(subject, queue);
   }
 
-  /** Like `maySubscribe` for a message's subject, so denying `foo.*` also denies the literal `foo.>`. */
+  /**
+   * Like `maySubscribe` for a message's subject, so denying `foo.*` also denies the literal
+   * `foo.>`.
+   */
   mayReceive(subject: string, queue: string): boolean {
     return this.#isAllowed(subject, queue) && !deniesQueue(this.#deny.match(subject), queue);
   }

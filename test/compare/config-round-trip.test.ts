@@ -91,8 +91,8 @@ const intended: readonly RegExp[] = [
   // nats-server accepts a republish without a destination, and a standalone one then loses the
   // stream at a restart.
   /\{"republish":\{\}\}: (?:error is "1005[29]"|name is undefined)/,
-  // nats-server converts the time to UTC at the first update.
-  /(?:update|restart) of .*: pause_until is "[^"Z]+", not "[^"]+Z"$/,
+  // nats-server converts the time to UTC.
+  /: pause_until is "[^"Z]+", not "[^"]+Z"$/,
   // A clustered nats-server takes the unchanged offset +00:00 for a change of the mirror, and
   // rejects the update.
   /\{"mirror":.*\+00:00"\}\}: (?:error is undefined, not "10055"|name is "|description is "updated")/,

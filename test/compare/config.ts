@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { ConfigError } from "../../src/config/config-error.ts";
 import { loadOptionsFromText } from "../../src/config/load.ts";
+import { validateOptions } from "../../src/config/validate.ts";
 import { BunCrypto } from "../../src/host/crypto/bun-crypto.ts";
 import { BunDisk } from "../../src/host/disk/bun-disk.ts";
 import { environment, files, texts } from "./config-cases.ts";
@@ -58,7 +59,10 @@ const meant: readonly (readonly [string, (verdicts: Verdicts) => boolean])[] = [
     ({ ours, theirs }) =>
       ours.includes("unknown field") && (isValid(theirs) || theirs.includes("error parsing tls")),
   ],
-  ["theirs has no place but the last key", ({ ours }) => ours.includes("duplicate remote")],
+  [
+    "theirs has no place but the last key",
+    ({ ours }) => /duplicate remote|Nkey users do not take/.test(ours),
+  ],
   ["an address is not repeated", ({ ours }) => ours.includes("a remote URL requires TLS")],
   ["a port that no address has is refused", ({ ours }) => ours.includes(" takes a port")],
   [
@@ -90,6 +94,7 @@ function readHere(): string {
       crypto: new BunCrypto(),
     };
     const { options, warnings } = loadOptionsFromText(ports.disk.readText(name), name, ports);
+    validateOptions(options);
     return warnings.length > 0 ? sorted(warnings.join("\n")) : `valid (${options.configDigest})`;
   } catch (error) {
     if (error instanceof ConfigError) {

@@ -97,7 +97,7 @@ const meant: readonly RegExp[] = [
   /\.system_connection\b/,
   // These depend on timing, or on which server was elected.
   /\.(?:rtt|inflight|leader_since|last_seen|last_replicated_index|lag|pending\w*)\b/,
-  /\.(?:replicas|streams_leader|consumers_leader|last_active|voted_for)\b/,
+  /\.(?:replicas|streams_leader|consumers_leader|last_active|last_duration|voted_for)\b/,
 ];
 
 /**

@@ -288,9 +288,9 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
   }
 
   /**
-   * Called while no heartbeat is due. Under steady traffic or with a long interval, a copy would otherwise
-   * acknowledge only at `max_ack_pending`, and its origin would keep that many finished messages.
-   * A heartbeat cannot be sent instead, because it tells the copy that it has caught up.
+   * Called while no heartbeat is due. Under steady traffic or with a long interval, a copy would
+   * otherwise acknowledge only at `max_ack_pending`, and its origin would keep that many finished
+   * messages. A heartbeat cannot be sent instead, because it tells the copy that it has caught up.
    */
   #requestAcksBetweenHeartbeats(): void {
     const flow = this.#flow;

@@ -65,8 +65,8 @@ const namedSilenceMillis = 10_000;
 /** A consumer may be silent for at least this many of its heartbeat intervals. */
 const silentHeartbeats = 3;
 /**
- * Like `silenceMillis`, but after a durable consumer has announced a large message, which a new request would make
- * it send again. Such a consumer resumes by itself after a break.
+ * Like `silenceMillis`, but after a durable consumer has announced a large message, which a new
+ * request would make it send again. Such a consumer resumes by itself after a break.
  */
 const announcedSilenceMillis = 120_000;
 const checkMillis = 1_000;
