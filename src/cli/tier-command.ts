@@ -87,7 +87,7 @@ const maxReplicas = 9;
 const timeoutMillis = 240_000;
 /**
  * After this long without a reply, the command checks that the server knows the request at all, and
- * waits as long for that.
+ * waits as long for that. nats-server never responds to it.
  */
 const probeMillis = 6000;
 

@@ -199,7 +199,7 @@ export async function planMigration(sides: Sides, selection: Selection): Promise
   const notes = those([
     [
       !target.keepsState,
-      "the target cannot keep creation times: a source in another account or domain may store a moved stream's messages again, and only Midge 1.5 or later reports those that are connected",
+      "the target cannot keep creation times: a source in another account or domain may store a moved stream's messages again, and only Midge reports those that are connected",
     ],
     [
       !canPause(origin),

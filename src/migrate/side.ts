@@ -122,13 +122,9 @@ export class Side {
     return major > 2 || (major === 2 && own >= minor);
   }
 
-  /** A cluster that has just started does not know the releases of its servers yet. */
   async detectFeatures(): Promise<void> {
-    await this.waitFor(maxRetryMillis, async () => {
-      const { keeps_state: keepsState } = await this.extension("INFO");
-      this.keepsState = keepsState === true;
-      return keepsState !== null;
-    });
+    const { keeps_state: keepsState } = await this.extension("INFO");
+    this.keepsState = keepsState === true;
   }
 
   /**

@@ -1,6 +1,6 @@
 // Defines how a work queue stores the filters that it reserves for departed workers. They are the
 // fourth element of its `origins` state, which is journaled, replicated and backed up with the
-// stream. Release 1.11 ignores that element.
+// stream.
 
 /**
  * A pattern of a departed worker, after the wall time at which its reservation ends. The time is 0
