@@ -50,7 +50,7 @@ const meant: readonly (readonly [string, (verdicts: Verdicts) => boolean])[] = [
   [
     "what only a start would refuse is refused at once",
     ({ ours }) =>
-      / takes (?:true, false, accept|will_extend)|missing 'cert_file' and|takes the form|cannot have a mix/.test(
+      / takes (?:true, false, accept|will_extend)|missing 'cert_file' and|takes the form|cannot have a mix|invalid ClientAdvertise/.test(
         ours,
       ),
   ],
@@ -61,7 +61,12 @@ const meant: readonly (readonly [string, (verdicts: Verdicts) => boolean])[] = [
   ],
   [
     "theirs has no place but the last key",
-    ({ ours }) => /duplicate remote|Nkey users do not take/.test(ours),
+    ({ ours }) => /duplicate remote|Nkey users do not take|Duplicate user/.test(ours),
+  ],
+  [
+    "the accounts of leaf nodes are not checked without a port or a remote",
+    ({ text, theirs }) =>
+      !/port|listen|remotes/.test(text) && theirs.includes("find local account"),
   ],
   ["an address is not repeated", ({ ours }) => ours.includes("a remote URL requires TLS")],
   ["a port that no address has is refused", ({ ours }) => ours.includes(" takes a port")],
