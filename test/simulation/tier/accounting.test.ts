@@ -47,7 +47,10 @@ describe.each([1, 3])("with %d replicas", (replicas) => {
           await world.restartAll();
         }
       }
-      expect(await usage(world)).toMatchObject({ storage: indexBytes(world), reserved_storage: 1 });
+      expect(await usage(world)).toMatchObject({
+        storage: indexBytes(world),
+        reserved_storage: replicas,
+      });
       await world.expectMessages(numbers(1, 1000));
       await world.api("STREAM.PURGE.S");
       await world.until("the index files are deleted", () => indexBytes(world) === 0);
@@ -64,7 +67,7 @@ describe.each([1, 3])("with %d replicas", (replicas) => {
       expect(await world.refusal("STREAM.CREATE.T", other)).toContain("insufficient storage");
       await world.update({ max_bytes: tib, metadata: local(40 * kib) });
       await world.api("STREAM.CREATE.T", other);
-      expect((await usage(world)).reserved_storage).toBe(90 * kib);
+      expect((await usage(world)).reserved_storage).toBe(replicas * 90 * kib);
       const grown = { name: "S", subjects: ["s.>"], num_replicas: replicas, max_bytes: tib };
       const refusal = await world.refusal("STREAM.UPDATE.S", {
         ...grown,
@@ -75,7 +78,7 @@ describe.each([1, 3])("with %d replicas", (replicas) => {
       await world.untilRemote(replicas);
       expect(await usage(world)).toMatchObject({
         storage: indexBytes(world),
-        reserved_storage: 50 * kib,
+        reserved_storage: replicas * 50 * kib,
       });
     });
   });
