@@ -5,6 +5,7 @@ import { RecentRejections } from "../../../../src/base/recent-rejections.ts";
 import { Scheduler } from "../../../../src/base/scheduler.ts";
 import { SequenceSet } from "../../../../src/base/sequence-set.ts";
 import { defaultJetStreamOptions } from "../../../../src/config/options/jetstream-options.ts";
+import type { Writable } from "../../../../src/config/sections/block-keys.ts";
 import {
   type AccountBytes,
   type AccountUsage,
@@ -17,7 +18,6 @@ import {
   type OnApiDone,
   type OnStream,
 } from "../../../../src/jetstream/api/api-context.ts";
-import type { Writable } from "../../../../src/config/sections/block-keys.ts";
 import { ApiExecutor } from "../../../../src/jetstream/api/api-executor.ts";
 import { ApiRouter } from "../../../../src/jetstream/api/api-router.ts";
 import { ApiWatch } from "../../../../src/jetstream/api/api-watch.ts";
