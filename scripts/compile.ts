@@ -64,8 +64,7 @@ const aheadOfTimeBuild: Build = {
     // The server parses untrusted input, so it keeps the bounds checks that the compiler believes
     // unnecessary.
     aotHarden: ["bounds-checks"],
-    // Keeps BUN_OPTIONS=--preload working, and the runtime's modules that only the source text of a
-    // worker uses.
+    // Keeps the debugger, and the runtime's modules that only the source text of a worker uses.
     inspector: true,
     // Using another locale would end the process. On Linux, Bun's default is always en-US.
     trim: { remove: unusedFeatures, locales: ["en", "en-GB", "en-US"] },

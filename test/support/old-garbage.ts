@@ -1,4 +1,4 @@
-// Is preloaded into a server. On SIGWINCH it drops objects that only a full collection frees, makes
+// Runs inside a server. On SIGWINCH it drops objects that only a full collection frees, makes
 // the process grow, and reports on stderr when they have been freed.
 
 const growthBytes = 64 * 1024 * 1024;
