@@ -1,7 +1,8 @@
 // Tests that a stream stays usable after an edit that its consumers or messages predate: the
 // stream and each consumer can be sent back as an update, and the backup is restored.
 
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
+import { WorkQueueFilters } from "../../../../src/jetstream/consumer/work-queue/work-queue-filters.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { backUp, restore } from "../support/stream-backup.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
@@ -188,7 +189,11 @@ test("a work queue is restored after an update has removed one consumer's filter
     await createBucket(cluster, { retention: "workqueue" });
     await putConsumer(cluster, "V", { filter_subject: "k.a" });
     await putConsumer(cluster, "W", { filter_subject: "k.b" });
-    await putConsumer(cluster, "V", {});
+    {
+      // Releases up to 2.0 accept this update.
+      using _ = spyOn(WorkQueueFilters.prototype, "checkChanged").mockReturnValue(null);
+      await putConsumer(cluster, "V", {});
+    }
     await putConsumer(cluster, "W", { filter_subject: "k.b", max_deliver: 5 });
     await cluster.ask(0, "k.b", "job", success);
     await expectUsable(cluster);
