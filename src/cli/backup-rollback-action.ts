@@ -1,0 +1,43 @@
+// Implements `backup rollback`, which writes the values of a point to a live key-value bucket.
+
+import { BackupApi } from "../backup/backup-api.ts";
+import { BackupDirectory, timeText } from "../backup/backup-directory.ts";
+import { type KeyOutcome, rollBackBucket } from "../backup/bucket-rollback.ts";
+import { plural } from "../base/plural.ts";
+import { announcedPoint, streamNames, timeMillisOf } from "./backup-arguments.ts";
+import type { BackupOutput } from "./backup-output.ts";
+import { logIn } from "./client-login.ts";
+import { type CommandDeps, type CommandLine, operands, requireUsage } from "./command.ts";
+
+export async function rollback(
+  line: CommandLine,
+  out: BackupOutput,
+  deps: CommandDeps,
+): Promise<object> {
+  const [root = "", ...names] = operands(line, "DIR", "BUCKET");
+  const [bucket = ""] = streamNames(names);
+  const timeMillis = timeMillisOf(line, deps);
+  requireUsage(timeMillis !== null, "rollback needs --at");
+  const isDryRun = line.flags.has("dry-run");
+  using directory = new BackupDirectory(out.backupDeps, root, "read");
+  const point = announcedPoint(directory, timeMillis, out);
+  using login = await logIn(deps.host, line.flags);
+  const keys: KeyOutcome[] = [];
+  const onKey = (outcome: KeyOutcome): void => {
+    const { key, action, error } = outcome;
+    keys.push(outcome);
+    if (error === null) {
+      out.line(`${action} ${key}`);
+    } else {
+      out.error(`cannot ${action} key ${key}: ${error}`);
+    }
+  };
+  const api = new BackupApi(out.backupDeps, login);
+  const unchanged = await rollBackBucket(directory, api, { point, bucket, isDryRun, onKey });
+  const done = keys.filter(({ error }) => error === null).length;
+  const failed = done < keys.length ? `, ${keys.length - done} failed` : "";
+  out.line(
+    `${plural(done, "key")} ${isDryRun ? "to roll back" : "rolled back"}, ${unchanged} unchanged${failed}`,
+  );
+  return { time: timeText(point), dry_run: isDryRun, keys, unchanged };
+}
