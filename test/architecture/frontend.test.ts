@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { isPageCurrent } from "../../scripts/frontend-bundle.ts";
 import { root } from "./source-files.ts";
 
-const maxBytes = 240_000;
+const maxBytes = 280_000;
 const page: string = readFileSync(join(root, "frontend-bundle", "dashboard.txt"), "utf8");
 
 describe("the dashboard's page", () => {

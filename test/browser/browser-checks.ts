@@ -105,15 +105,23 @@ const brokenWord = `[...document.querySelectorAll("button, td, td *, th, summary
 export class BrowserChecks {
   readonly #browser: Browser;
   readonly #directory: string | undefined;
+  readonly #filter: string;
   failed = 0;
 
-  /** If `directory` is given, screenshots are saved there. */
-  constructor(browser: Browser, directory: string | undefined) {
+  /**
+   * If `directory` is given, screenshots are saved there. Checks whose names lack `filter` are
+   * skipped.
+   */
+  constructor(browser: Browser, directory: string | undefined, filter = "") {
+    this.#filter = filter;
     this.#browser = browser;
     this.#directory = directory;
   }
 
   async check(name: string, work: () => Promise<void>): Promise<void> {
+    if (!name.includes(this.#filter)) {
+      return;
+    }
     try {
       await work();
       process.stdout.write(`browser: ok ${name}\n`);
@@ -130,6 +138,8 @@ export class BrowserChecks {
     const page = await this.#browser.newPage({
       viewport: { width, height: 800 },
       colorScheme: width < 500 ? "dark" : "light",
+      // The test certificates are signed by a CA that the browser does not know.
+      ignoreHTTPSErrors: true,
     });
     page.setDefaultTimeout(timeoutMillis);
     page.on("pageerror", (error) => this.#fail(`the page threw ${error.message}`));

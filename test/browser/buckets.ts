@@ -6,8 +6,8 @@ import { type KV, Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import type { Locator, Page } from "playwright-core";
 import { attack, confirm, ensure, goTo, openDialog, panelOf } from "./browser-checks.ts";
-import type { Workplace } from "./development.ts";
 import { waitMillis } from "./test-cluster.ts";
+import type { Workplace } from "./workplace.ts";
 
 const manyKeys = 100_000;
 const everyByte: Uint8Array = Uint8Array.from({ length: 256 }, (_, at) => at);

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { Kvm } from "@nats-io/kv";
 import { runProgram } from "../support/server-process.ts";
 import { attack, confirm, ensure, goTo, openDetails, openDialog } from "./browser-checks.ts";
-import type { Workplace } from "./development.ts";
 import { waitMillis } from "./test-cluster.ts";
+import type { Workplace } from "./workplace.ts";
 
 const title = "Copy definition";
 /** A JavaScript number would round this limit. */

@@ -8,7 +8,7 @@ import { waitUntil } from "../support/wait-until.ts";
 import { expand } from "./actions.ts";
 import { confirm, ensure, goTo, openDialog, panelOf } from "./browser-checks.ts";
 import { openKey } from "./buckets.ts";
-import type { Workplace } from "./development.ts";
+import type { Workplace } from "./workplace.ts";
 
 /** Confirms the action, and returns its description, followed by " [red]" if it is marked. */
 async function perform(

@@ -5,7 +5,7 @@ import { jetstream } from "@nats-io/jetstream";
 import { headers } from "@nats-io/transport-node";
 import type { Page } from "playwright-core";
 import { ensure, goTo } from "./browser-checks.ts";
-import type { Workplace } from "./development.ts";
+import type { Workplace } from "./workplace.ts";
 
 const messages = 450;
 const path = "#/stream/APP/EXPORTED";

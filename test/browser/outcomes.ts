@@ -5,8 +5,8 @@ import { Objm } from "@nats-io/obj";
 import type { Page } from "playwright-core";
 import { confirm, ensure, goTo, openDialog, outcome, panelOf } from "./browser-checks.ts";
 import { openKey } from "./buckets.ts";
-import type { Workplace } from "./development.ts";
 import { fill } from "./second-client.ts";
+import type { Workplace } from "./workplace.ts";
 
 async function act(page: Page, title: string, fields: Record<string, string>, result: string) {
   const dialog = await openDialog(page, title, fields);

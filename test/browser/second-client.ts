@@ -7,7 +7,7 @@ import { headers, type NatsConnection } from "@nats-io/transport-node";
 import { expand } from "./actions.ts";
 import { confirm, ensure, goTo, openDialog, outcome, panelOf } from "./browser-checks.ts";
 import { openKey } from "./buckets.ts";
-import type { Workplace } from "./development.ts";
+import type { Workplace } from "./workplace.ts";
 
 export async function fill(
   connection: NatsConnection,

@@ -6,7 +6,7 @@ import { connect, headers, type NatsConnection } from "nats";
 import type { Locator, Page } from "playwright-core";
 import { go, hasGo } from "../compare/go-modules.ts";
 import { attack, ensure, goTo, panelOf } from "./browser-checks.ts";
-import type { Workplace } from "./development.ts";
+import type { Workplace } from "./workplace.ts";
 
 const malformed: readonly (Uint8Array | string)[] = [
   "",

@@ -4,7 +4,7 @@ import { jetstream } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import type { Page } from "playwright-core";
 import { confirm, ensure, goTo, openDetails, openDialog, panelOf } from "./browser-checks.ts";
-import type { Workplace } from "./development.ts";
+import type { Workplace } from "./workplace.ts";
 
 const jobs = "#/stream/APP/JOBS";
 
