@@ -60,7 +60,7 @@ async function differences(): Promise<Json[]> {
 async function stateOf({ session }: Deployment, consumer: string): Promise<Json> {
   const info = await session.require(`CONSUMER.INFO.S.${consumer}`);
   return JSON.parse(JSON.stringify(info), (key, value) =>
-    key === "ts" || key === "last_active" ? undefined : value,
+    ["ts", "last_active", "oldest_unfinished"].includes(key) ? undefined : value,
   );
 }
 

@@ -203,6 +203,7 @@ export const parts: readonly Part[] = [
       "failover-hooks.ts",
       "limit-use.ts",
       "missed-messages.ts",
+      "oldest-message.ts",
       "one-shot-timer.ts",
       "order/order-status.ts",
       "receive/interest-watch.ts",

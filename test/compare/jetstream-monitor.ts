@@ -99,6 +99,8 @@ const meant: readonly RegExp[] = [
   /\.git_commit\b/,
   // Midge does not report the algorithms of its keys.
   /\.key_algorithms\b/,
+  // Only Midge reports the age of the oldest unfinished message.
+  /\.oldest_unfinished\b/,
   // Midge has no such limit unless it is configured.
   /\.limits\.default_max_consumers\b/,
 ];

@@ -92,7 +92,7 @@ const meant: readonly RegExp[] = [
   // Midge does not report the algorithms of its keys.
   /\.key_algorithms\b/,
   /\.(?:jwt|decoded_jwt|trusted_operators_jwt|trusted_operators_claim)\b/,
-  /\.sync_always\b/,
+  /\.(?:sync_always|oldest_unfinished)\b/,
   // Only Midge opens a second gateway connection.
   /\.system_connection\b/,
   // These depend on timing, or on which server was elected.

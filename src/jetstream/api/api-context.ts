@@ -25,6 +25,7 @@ import type { DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { LimitUse } from "../consumer/limit-use.ts";
 import type { MissedMessages } from "../consumer/missed-messages.ts";
+import type { OldestUnfinished } from "../consumer/oldest-message.ts";
 import type { BusyKey } from "../consumer/order/order-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
@@ -224,6 +225,11 @@ export interface ApiConsumer extends ConsumerDescription {
    * is one. Absent unless the consumer runs here.
    */
   limitUse?(minShare: number): Gradual<LimitUse | null>;
+  /**
+   * Null while the message is being searched for or read from disk, for which this call never
+   * waits. Absent unless the consumer runs here.
+   */
+  oldestUnfinished?(): OldestUnfinished | null;
   /**
    * The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are
    * truncated to that length.

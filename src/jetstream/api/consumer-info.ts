@@ -60,6 +60,7 @@ export function consumerInfoJson(
   const config = withStreamReplicas(consumer.config, access.config);
   const replicas = replicasOf(access, config);
   const { keyOrder, deadLetters } = status;
+  const oldest = consumer.oldestUnfinished?.();
   const repeated = context.settings.options.hasStatusInMetadata ? status : null;
   const shown = isList
     ? config.metadata
@@ -87,6 +88,9 @@ export function consumerInfoJson(
     pause_remaining: exactNonZero(status.pauseRemainingNanos),
     ts: goTime(context.clock.wallNanos()),
     priority_groups: omitEmpty(status.priorityGroups.map(groupJson)),
+    oldest_unfinished: oldest?.sequence
+      ? { stream_seq: oldest.sequence, seconds: Math.floor(oldest.seconds) }
+      : undefined,
     key_order: keyOrder ? orderStatusJson(keyOrder) : undefined,
     dead_letters: deadLetters
       ? { waiting: deadLetters.waiting, problem: omitEmpty(deadLetters.problem) }

@@ -35,8 +35,9 @@ import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import type { AckFailover, ConsumerFailover } from "./failover-hooks.ts";
 import { InactivityWatch } from "./inactivity-watch.ts";
-import { LimitMeter, type LimitUse } from "./limit-use.ts";
+import { type LimitUse, limitUseOf } from "./limit-use.ts";
 import type { MissedMessages } from "./missed-messages.ts";
+import { OldestMessage, type OldestUnfinished } from "./oldest-message.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
 import type { BusyKey } from "./order/order-status.ts";
@@ -112,7 +113,7 @@ export class Consumer implements StreamListener, CoreOwner {
   #pause: ConsumerPause | null = null;
   #order: KeyOrder | null = null;
   #passedJobs: PassedJobs | null = null;
-  #limitMeter: LimitMeter | null = null;
+  #oldest: OldestMessage | null = null;
   #beforeExpiry: Unfinished = nothingUnfinished;
   readonly #turn: () => void;
   #filter: SubjectFilter;
@@ -364,7 +365,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.stopBackgroundWork();
     this.#inactivity.stop();
     this.#pause?.stop();
-    this.#limitMeter?.stop();
+    this.#oldest?.stop();
     core.missed?.stop();
     for (const owned of this.#owned.splice(0)) {
       owned[Symbol.dispose]();
@@ -499,8 +500,17 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   limitUse(minShare: number): Gradual<LimitUse | null> {
-    this.#limitMeter ??= new LimitMeter(this.#core);
-    return this.#limitMeter.measure(minShare);
+    this.#oldest ??= new OldestMessage(this.#core);
+    return limitUseOf(this.#core, this.#oldest, minShare);
+  }
+
+  /** The reply that creates a consumer has no age, so that a watcher's start costs no search. */
+  oldestUnfinished(): OldestUnfinished | null {
+    if (!this.#hasBegun || !this.#isRunning) {
+      return null;
+    }
+    this.#oldest ??= new OldestMessage(this.#core);
+    return this.#oldest.measure();
   }
 
   backup(lastSequence: number, maxListed?: number): ConsumerBackup {

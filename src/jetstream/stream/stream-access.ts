@@ -62,7 +62,7 @@ export interface StreamAccess {
   /** Absent if the stream is offline. */
   readonly limitRemovals?: Pick<LimitRemovals, "limitOf">;
   /** Absent if the stream is offline. */
-  readonly ages?: Pick<MessageAges, "agesFrom" | "clock">;
+  readonly ages?: Pick<MessageAges, "agesFrom" | "storedAt" | "clock">;
   /** Absent if the stream is offline. */
   readonly origins?: {
     backedUp(withHistory?: boolean): object | undefined;

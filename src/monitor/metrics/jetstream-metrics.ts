@@ -411,6 +411,7 @@ function replicaTable(
 interface ConsumerRow extends ConsumerStatus {
   readonly consumer: ApiConsumer;
   readonly of: StreamRow;
+  readonly oldestSeconds: number | null;
 }
 
 function consumerColumns(scrape: Scrape): Columns<ConsumerRow> {
@@ -460,7 +461,11 @@ const keyOrderColumns: Columns<KeyOrderStatus> = {
   ],
 };
 
-const missedColumns: Columns<ConsumerRow> = {
+const extensionColumns: Columns<ConsumerRow> = {
+  oldest_unfinished_seconds: [
+    "Age of the oldest message that is undelivered or unacknowledged; 0 if there is none",
+    (one) => one.oldestSeconds,
+  ],
   missed_messages: [
     "Messages that max_age, max_msgs or max_bytes removed before the consumer had finished them; 0 on a follower",
     ({ consumer }) => consumer.missed?.total ?? 0,
@@ -479,12 +484,13 @@ function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Genera
       while (one.consumer.advanceCount?.()) {
         yield "";
       }
-      rows.push({ ...one.consumer.status(false), ...one });
+      const oldestSeconds = one.consumer.oldestUnfinished?.()?.seconds ?? null;
+      rows.push({ ...one.consumer.status(false), ...one, oldestSeconds });
     }
     yield "";
   }
   yield* exposition.table(`${jetStream}_consumer_`, consumerColumns(scrape), rows, consumerLabels);
-  yield* exposition.table("midge_consumer_", missedColumns, rows, consumerLabels);
+  yield* exposition.table("midge_consumer_", extensionColumns, rows, consumerLabels);
   const ordered = rows
     .values()
     .map((row) => (row.keyOrder && row.of.isLeader ? { ...row.keyOrder, row } : null));

@@ -35,7 +35,7 @@ export async function takeSnapshot(session: ApiSession, name: string): Promise<S
   const gaps = config.mirror ? {} : { first_seq: Math.max(first_seq, 1), num_deleted };
   flatten(values, "state", { messages, last_seq: end, num_subjects, ...gaps });
   for (const consumer of (await session.require(`CONSUMER.LIST.${name}`)).consumers) {
-    const { ts, cluster, pause_remaining, num_waiting, ...lasting } = consumer;
+    const { ts, cluster, pause_remaining, num_waiting, oldest_unfinished, ...lasting } = consumer;
     // Servers skip removed and filtered messages at different times, so a position is compared by
     // the messages that follow it.
     for (const position of [lasting.delivered, lasting.ack_floor]) {

@@ -39,6 +39,7 @@ const transientFields = new Set([
   "active",
   "lag",
   "pause_remaining",
+  "seconds",
   "midge.order.longest_blocked",
   "longest_blocked",
 ]);

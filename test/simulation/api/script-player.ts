@@ -40,8 +40,11 @@ const clusterFields = new Set([
   "stream_raft_group",
   "consumer_raft_groups",
 ]);
-/** Each replica notes `last_active` when it applies the change, so the times differ. */
-const otherFields = new Set(["_nats.ver", "last_active"]);
+/**
+ * Each replica notes `last_active` when it applies the change, so the times differ. So do the ages
+ * in `oldest_unfinished`.
+ */
+const otherFields = new Set(["_nats.ver", "last_active", "oldest_unfinished"]);
 
 export class ScriptPlayer {
   readonly #deployment: Deployment;

@@ -2,111 +2,26 @@
 
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
-import type { Finding } from "../../../../src/monitor/diagnosis/diagnostic.ts";
 import { TierWorld } from "../../tier/tier-world.ts";
-import { DiagnosedCluster, memberConfig, three } from "../support/diagnosed-cluster.ts";
+import { MonitoredConsumers } from "../support/monitored-consumers.ts";
 
 const minuteMillis = 60_000;
 const secondNanos = 1e9;
 
-/** One standalone server, or three. The stream T has the subjects `t.*`. */
-class World extends DiagnosedCluster {
-  servers: readonly number[] = [0];
-
-  static async with(stream: object, replicas = 1): Promise<World> {
-    const world = new World(1);
-    world.registerNames();
-    world.servers = three.slice(0, replicas);
-    for (const index of world.servers) {
-      const config = memberConfig();
-      world.start(index, replicas === 1 ? config.replace(/cluster .*/, "") : config);
-    }
-    await world.run(4000);
-    const config = { name: "T", subjects: ["t.*"], num_replicas: replicas, ...stream };
-    await world.api("STREAM.CREATE.T", config);
-    return world;
-  }
-
-  async api(subject: string, body: object = {}): Promise<void> {
-    const reply = await this.request(0, `$JS.API.${subject}`, body);
-    expect(reply).toHaveProperty("type");
-    expect(reply).not.toHaveProperty("error");
-  }
-
-  consumer(name: string, more: object = {}): Promise<void> {
-    const config = { name, durable_name: name, ack_policy: "explicit", ...more };
-    return this.api(`CONSUMER.CREATE.T.${name}`, { stream_name: "T", config });
-  }
-
-  async publish(subject: string, count: number, headers = ""): Promise<void> {
-    const client = this.client(0, "a");
-    await this.run(20);
-    client.inOneWrite(() => {
-      for (let left = count; left > 0; left--) {
-        client.publish(subject, "x".repeat(67), "", headers);
-      }
-    });
-    await this.run(200);
-    client.close();
-  }
-
-  /** Delivers messages, and acknowledges those whose position `isDone` selects. */
-  async take(name: string, batch: number, isDone = (_at: number) => true): Promise<void> {
-    const client = this.client(0, "a");
-    let at = 0;
-    client.subscribe("in", ({ reply }) => isDone(at++) && client.publish(reply, "+ACK"));
-    await this.run(20);
-    client.publish(`$JS.API.CONSUMER.MSG.NEXT.T.${name}`, `${batch}`, "in");
-    await this.run(200);
-    client.close();
-    expect(at).toBe(batch);
-  }
-
-  /** The metric of each server. */
-  async counts(name: string): Promise<readonly number[]> {
-    const counts: number[] = [];
-    for (const index of this.servers) {
-      const lines = (await this.get(index, "/metrics")).split("\n");
-      const sample = lines.find(
-        (line) =>
-          line.startsWith("midge_consumer_missed_messages_total{") &&
-          line.includes(`consumer_name="${name}"`),
-      );
-      counts.push(Number(sample?.split(" ").at(-1)));
-    }
-    return counts.sort((one, other) => one - other);
-  }
-
-  /** Waits first, because a server reuses its last diagnosis for a moment. */
-  override async doctor(index: number): Promise<readonly Finding[]> {
-    await this.run(2000);
-    return super.doctor(index);
-  }
-
-  async problems(check: string): Promise<readonly string[]> {
-    const findings = (await this.doctor(0)).filter((finding) => finding.check === check);
-    return findings.map(({ asset, problem }) => `${asset?.at(-1)}: ${problem}`);
-  }
-
-  get warnings(): readonly string[] {
-    return this.servers.flatMap((at) => this.complaints(at)).filter((line) => /missed/.test(line));
-  }
-}
-
 test("only the leader's metric counts, and a new leader does not count the same messages", async () => {
-  const world = await World.with({ max_msgs: 10 }, 3);
+  const world = await MonitoredConsumers.with({ max_msgs: 10 }, 3);
   await world.consumer("c");
   await world.publish("t.a", 40);
-  expect(await world.counts("c")).toEqual([0, 0, 30]);
+  expect(await world.missed("c")).toEqual([0, 0, 30]);
   expect(await world.problems("consumer_missed")).toHaveLength(1);
   await world.api("STREAM.LEADER.STEPDOWN.T");
   await world.run(3000);
   await world.publish("t.a", 4);
-  expect(await world.counts("c")).toEqual([0, 0, 4]);
+  expect(await world.missed("c")).toEqual([0, 0, 4]);
 });
 
 test("a deletion that is in flight together with evictions is not counted", async () => {
-  const world = await World.with({ max_msgs: 10 }, 3);
+  const world = await MonitoredConsumers.with({ max_msgs: 10 }, 3);
   await world.consumer("c");
   await world.publish("t.a", 10);
   const leader = world.servers.find(
@@ -120,11 +35,11 @@ test("a deletion that is in flight together with evictions is not counted", asyn
   client.publishAll(new Array<string>(6).fill("t.a"), "x");
   await world.run(1000);
   world.delay(3, 0);
-  expect(await world.counts("c")).toEqual([0, 0, 5]);
+  expect(await world.missed("c")).toEqual([0, 0, 5]);
 });
 
 test("the check gives the number, the limit and the remedies for an hour", async () => {
-  const world = await World.with({ max_msgs: 12, max_bytes: 1000 });
+  const world = await MonitoredConsumers.with({ max_msgs: 12, max_bytes: 1000 });
   await world.consumer("c");
   await world.publish("t.a", 40);
   const advice = await world.adviceFor(
@@ -140,34 +55,36 @@ test("the check gives the number, the limit and the remedies for an hour", async
   await world.adviceFor(0, /missed 2 messages/);
   await world.run(30 * minuteMillis);
   expect(await world.problems("consumer_missed")).toEqual([]);
-  expect(await world.counts("c")).toEqual([32]);
+  expect(await world.missed("c")).toEqual([32]);
 });
 
 test("the log warns once an hour", async () => {
-  const world = await World.with({ max_msgs: 10 });
+  const world = await MonitoredConsumers.with({ max_msgs: 10 });
   await world.consumer("c");
   await world.publish("t.a", 15);
   await world.run(1000);
-  expect(world.warnings).toEqual([expect.stringMatching(/'A > T > c' missed 5 .*max_msgs/)]);
+  expect(world.warnings(/missed/)).toEqual([
+    expect.stringMatching(/'A > T > c' missed 5 .*max_msgs/),
+  ]);
   for (let minutes = 0; minutes < 56; minutes += 4) {
     await world.publish("t.a", 1);
     await world.run(4 * minuteMillis);
   }
-  expect(world.warnings).toHaveLength(1);
+  expect(world.warnings(/missed/)).toHaveLength(1);
   await world.run(5 * minuteMillis);
   await world.publish("t.a", 1);
   await world.run(5 * minuteMillis);
-  expect(world.warnings).toHaveLength(2);
+  expect(world.warnings(/missed/)).toHaveLength(2);
 });
 
 test("an ephemeral consumer and one that allows it are counted, but not warned about", async () => {
-  const world = await World.with({ max_msgs: 10 });
+  const world = await MonitoredConsumers.with({ max_msgs: 10 });
   await world.consumer("watch", { durable_name: "", inactive_threshold: 600 * secondNanos });
   await world.consumer("sample", { metadata: { "midge.allow_missed": "true" } });
   await world.publish("t.a", 15);
   await world.run(2000);
-  expect([await world.counts("watch"), await world.counts("sample")]).toEqual([[5], [5]]);
-  expect([await world.checks(0), world.warnings]).toEqual([[], []]);
+  expect([await world.missed("watch"), await world.missed("sample")]).toEqual([[5], [5]]);
+  expect([await world.checks(0), world.warnings(/missed/)]).toEqual([[], []]);
   await world.consumer("sample");
   expect(await world.checks(0)).toEqual(["consumer_missed", "consumer_near_limit"]);
 });
@@ -176,21 +93,21 @@ test.each([
   ["a delete marker replaces them", { subject_delete_marker_ttl: 600 * secondNanos }, {}],
   ["they get dead letters", {}, { metadata: { "midge.dead_letter.subject": "dead" } }],
 ])("expired messages count once if %s", async (_, stream, consumer) => {
-  const world = await World.with({ max_age: 5 * secondNanos, ...stream });
+  const world = await MonitoredConsumers.with({ max_age: 5 * secondNanos, ...stream });
   await world.api("STREAM.CREATE.DEAD", { name: "DEAD", subjects: ["dead"] });
   await world.consumer("c", consumer);
   await world.publish("t.a", 5);
   await world.publish("t.b", 1);
   await world.take("c", 3, (at) => at === 0);
   await world.run(7000);
-  expect(await world.counts("c")).toEqual([5]);
+  expect(await world.missed("c")).toEqual([5]);
 });
 
 test.each([
   ["max_msgs", 100],
   ["max_bytes", 10_000],
 ])("the early warning begins at 80 percent of %s", async (limit, max) => {
-  const world = await World.with({ [limit]: max });
+  const world = await MonitoredConsumers.with({ [limit]: max });
   await world.consumer("c");
   await world.publish("t.a", 79);
   expect(await world.checks(0)).toEqual([]);
@@ -203,14 +120,14 @@ test.each([
 });
 
 test("a stream that rejects publishes when it is full gives no early warning", async () => {
-  const world = await World.with({ max_msgs: 100, discard: "new" });
+  const world = await MonitoredConsumers.with({ max_msgs: 100, discard: "new" });
   await world.consumer("c");
   await world.publish("t.a", 85);
   expect(await world.checks(0)).toEqual([]);
 });
 
 test("the early warning follows the oldest unfinished message that matches the filter", async () => {
-  const world = await World.with({ max_age: 100 * secondNanos, allow_msg_ttl: true });
+  const world = await MonitoredConsumers.with({ max_age: 100 * secondNanos, allow_msg_ttl: true });
   const waits = { ack_wait: 600 * secondNanos };
   await world.consumer("undelivered", { filter_subject: "t.old" });
   await world.consumer("unacknowledged", { filter_subject: "t.old", ...waits });
@@ -234,7 +151,7 @@ test("the early warning follows the oldest unfinished message that matches the f
 });
 
 test("other subjects push a filtered consumer's message towards the limit", async () => {
-  const world = await World.with({ max_msgs: 100 });
+  const world = await MonitoredConsumers.with({ max_msgs: 100 });
   await world.consumer("early", { filter_subject: "t.early" });
   await world.consumer("late", { filter_subject: "t.late" });
   await world.publish("t.early", 1);
@@ -246,7 +163,11 @@ test("other subjects push a filtered consumer's message towards the limit", asyn
 });
 
 test("long searches for many absent readers are spread over several diagnoses", async () => {
-  const world = await World.with({ subjects: ["t.>"], max_msgs: 100_000, storage: "memory" });
+  const world = await MonitoredConsumers.with({
+    subjects: ["t.>"],
+    max_msgs: 100_000,
+    storage: "memory",
+  });
   const readers = Array.from({ length: 20 }, (_, at) => `r${at}`);
   for (const name of readers) {
     await world.consumer(name, { filter_subject: `t.*.${name}` });
