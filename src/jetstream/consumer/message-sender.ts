@@ -21,6 +21,8 @@ const addedHeader: AddedHeader = new AddedHeader();
 export class MessageSender {
   /** Null until the first call to `defer`. */
   deferred: DeferredDeliveries | null = null;
+  /** The stream sequence of the message that was prepared last. */
+  preparedSequence = 0;
   readonly #accountClient: AccountClient;
   readonly #names: { readonly ackNames: AckSubjectNames };
   #ackSubject: AckSubject | null = null;
@@ -44,6 +46,7 @@ export class MessageSender {
     this.#ackSubject ??= new AckSubject(this.#names.ackNames);
     const ackSubject = this.#ackSubject;
     ackSubject.write(view, deliveries, consumerSequence, pending);
+    this.preparedSequence = view.sequence;
     message.subjectBytes = view.bytes;
     message.subjectStart = view.subjectStart;
     message.subjectLength = view.subjectLength;

@@ -385,7 +385,9 @@ export class AckHandler implements AckConfirmer {
       core.warn(`bad NAK delay value: ${JSON.stringify(argument)}`);
     }
     const isLast = core.isExhausted(index);
-    if (isLast && deliveries < ledger.pending.deliveries(index)) {
+    if (deliveries >= ledger.pending.deliveries(index)) {
+      ledger.pending.setNaked(index);
+    } else if (isLast) {
       // The retry that this late -NAK asks for is in progress, and may still succeed.
       return true;
     }

@@ -11,6 +11,7 @@ const bytesPerEntry = 33;
 const isRemoved = 1;
 const hasOwnDue = 2;
 const isUnsent = 4;
+const isNaked = 8;
 
 type Column = Float64Array | Uint32Array | Uint8Array;
 
@@ -342,6 +343,7 @@ export class Pending {
     this.#unshare(false);
     const deliveries = (this.#deliveries[index] ?? 0) + 1;
     this.#deliveries[index] = deliveries;
+    this.#flags[index] = (this.#flags[index] ?? 0) & ~isNaked;
     if (deliveries === 2) {
       this.#redelivered++;
     }
@@ -381,6 +383,15 @@ export class Pending {
   setUnsent(index: number, is: boolean): void {
     const flags = this.#flags[index] ?? 0;
     this.#flags[index] = is ? flags | isUnsent : flags & ~isUnsent;
+  }
+
+  /** Whether the last delivery has received a -NAK. This is not stored or replicated. */
+  isNaked(index: number): boolean {
+    return ((this.#flags[index] ?? 0) & isNaked) !== 0;
+  }
+
+  setNaked(index: number): void {
+    this.#flags[index] = (this.#flags[index] ?? 0) | isNaked;
   }
 
   #liveFrom(from: number): number {

@@ -16,9 +16,15 @@ export class RedeliveryTimer {
     this.#timer = new OneShotTimer(core.deps);
   }
 
-  /** Must be called after deliveries, acknowledgements and changes to the ack wait. */
+  /**
+   * Must be called after deliveries, acknowledgements and changes to the ack wait. It also resumes
+   * delivery if an isolated last attempt has ended.
+   */
   arm(): void {
     const { redelivery, pending } = this.#core.ledger;
+    if (redelivery.lastAttempts?.takeWakeUp() === true) {
+      this.#core.owner.wantPump();
+    }
     const due = pending.size === 0 ? Number.POSITIVE_INFINITY : redelivery.nextDue;
     // An earlier timer is kept. It re-arms itself when it fires.
     if (due < this.#timer.due) {

@@ -32,6 +32,7 @@ import type {
   WaitingPulls,
 } from "../failover-hooks.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
+import { OversizedWatch } from "./oversized-watch.ts";
 import { PinnedClient } from "./pinned-client.ts";
 import { PullQueue } from "./pull-queue.ts";
 import { PullRequest } from "./pull-request.ts";
@@ -49,6 +50,8 @@ const rescanMillis = 1000;
 const takes = "";
 const passes = "passes";
 
+const tooLarge = "409 Message Size Exceeds MaxBytes";
+
 /**
  * At a shutdown, waiting requests receive a status. After a lost leadership, they continue at the
  * next leader.
@@ -60,6 +63,8 @@ const lowestPriority = 9;
 export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
   /** Null unless the priority policy is "pinned_client". */
   pin: PinnedClient | null = null;
+  /** Null until a message is larger than the whole `max_bytes` of a request. */
+  oversized: OversizedWatch | null = null;
   readonly failover: PullFailover;
   readonly #parking: PullParking;
   readonly #core: ConsumerCore;
@@ -278,6 +283,10 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
         passed++;
         queue.cycle(request);
       } else {
+        if (result === tooLarge && request.delivered === 0) {
+          this.oversized ??= new OversizedWatch(this.#core);
+          this.oversized.onRefused(this.#core.sender.preparedSequence, size, request.bytesLeft);
+        }
         this.#end(request, result);
       }
     }
@@ -304,9 +313,19 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
     if (this.#core.config.priorityPolicy === "overflow" && !mayTake(request.priority, this.#core)) {
       return passes;
     }
-    return request.bytesLeft > 0 && size > request.bytesLeft
-      ? "409 Message Size Exceeds MaxBytes"
-      : takes;
+    if (request.delivered > 0 && this.#isIsolated) {
+      return "408 Request Timeout";
+    }
+    return request.bytesLeft > 0 && size > request.bytesLeft ? tooLarge : takes;
+  }
+
+  /**
+   * Whether the current message is an isolated last attempt, which gets a request of its own. After
+   * status 408, a client processes the batch that it has, and pulls again.
+   */
+  get #isIsolated(): boolean {
+    const { ledger, sender } = this.#core;
+    return ledger.redelivery.lastAttempts?.isIsolated(sender.preparedSequence) === true;
   }
 
   #pinIfFree(request: PullRequest): void {
@@ -332,6 +351,9 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
         this.#core.sender.deferred?.charge(this, request, this.#chosenBytes);
       }
       this.#served(request, now);
+      if (request.phase === "queued" && this.#isIsolated) {
+        this.#end(request, "408 Request Timeout");
+      }
     }
   }
 
@@ -523,6 +545,7 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
   stop(): void {
     this.#timer.stop();
     this.#noWaitTimer?.stop();
+    this.oversized?.stop();
     this.failover.stop();
     this.pin?.clear();
   }
