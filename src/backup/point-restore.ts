@@ -1,28 +1,29 @@
-// Restores streams from a point, by sending each to the server as a backup in the standard format.
+// Restores streams from a point. It first decides which of them can be restored, and checks their
+// files, so that an unsuitable point changes nothing.
 
+import { Semaphore } from "../base/semaphore.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
-import { textOfBytes, utf8Bytes } from "../base/text.ts";
-import { requestApi } from "../client/api-request.ts";
-import { ArchiveUpload } from "../client/archive-upload.ts";
-import { type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
+import { maxConcurrentRequests } from "../client/concurrency.ts";
+import type { RestoreGap } from "../protocol/restore-extension.ts";
+import { isMqttStream, mqttLogStream, mqttRetainedStream } from "../subjects/reserved.ts";
 import type { BackupApi } from "./backup-api.ts";
 import { backupError } from "./backup-deps.ts";
 import { type BackupDirectory, type Point, timeText } from "./backup-directory.ts";
-import { readLiveSet } from "./live-sets.ts";
 import { isWhole, type Manifest, type SavedStream } from "./manifest.ts";
-import { liveMessages, readEntries } from "./message-blocks.ts";
 import { absenceText, earlierPointAdvice } from "./point-choice.ts";
+import { RestoreFileCheck } from "./restore-file-check.ts";
+import { gapAfter, highestSequences } from "./restore-sequences.ts";
+import { RestoreTierCheck } from "./restore-tier-check.ts";
 import { restoreWarnings } from "./restore-warnings.ts";
-import {
-  type RestoreOptions,
-  restoredConfig,
-  savedConfigOf,
-  subjectRenaming,
-} from "./restored-config.ts";
+import { type RestoreOptions, restoredConfig, savedConfigOf } from "./restored-config.ts";
+import { awaitReplicas } from "./restored-replicas.ts";
 import { copiesBeforeOrigins } from "./stream-order.ts";
+import { type UploadedStream, uploadStream } from "./stream-upload.ts";
 
 export interface RestoreRequest extends RestoreOptions {
   readonly point: Point;
+  /** The user has chosen the point by its time. */
+  readonly hasTime: boolean;
   /** Empty for all streams of the point. */
   readonly names: readonly string[];
   /** Called once for each stream, as soon as its outcome is known. */
@@ -30,7 +31,7 @@ export interface RestoreRequest extends RestoreOptions {
 }
 
 export type RestoreOutcome =
-  | { readonly stream: string; readonly messages: number; readonly consumers: number }
+  | (UploadedStream & { readonly stream: string; readonly gap: RestoreGap | null })
   | { readonly stream: string; readonly error: string };
 
 /** A stream that fails does not stop the others. Rejects with ServerError before any change. */
@@ -40,30 +41,89 @@ export async function restorePoint(
   request: RestoreRequest,
 ): Promise<void> {
   const { point, names, copyName, onOutcome } = request;
-  const manifest = directory.read(point);
+  const files = new RestoreFileCheck(directory, point);
+  const manifest = files.readManifest();
   const streams = chosenStreams(directory, manifest, request);
-  const attempt = (stream: string, work: () => Promise<void>): Promise<void> =>
-    work().catch((failure: unknown) => onOutcome({ stream, error: messageOrRethrow(failure) }));
   for (const stream of names.length === 0 ? manifest.missing : []) {
     onOutcome({ stream, error: absenceText(directory, point, stream) });
   }
-  const wanted: SavedStream[] = [];
+  const tier = new RestoreTierCheck(api);
+  const absent = await eachStream(streams, request, (saved) =>
+    requireRestorable(api, tier, saved, request),
+  );
+  files.requireBestPoint(absent);
+  const intact = await eachStream(absent, request, (saved) => {
+    const damage = files.damageOf(saved);
+    if (damage !== null) {
+      throw damage;
+    }
+    for (const warning of restoreWarnings(directory, saved, restoredConfig(saved, request))) {
+      directory.deps.warn(warning);
+    }
+  });
+  const highest = copyName === null ? highestSequences(directory) : new Map<string, number>();
+  // The next stream is sent while the replicas of the earlier ones catch up.
+  const slots = new Semaphore(maxConcurrentRequests);
+  const waits: Promise<unknown>[] = [];
+  const ordered = copiesBeforeOrigins(intact, savedConfigOf).flat().reverse();
+  await eachStream(ordered, request, async (saved) => {
+    const stream = copyName ?? saved.name;
+    const gap = gapAfter(saved, highest);
+    const uploaded = await uploadStream(directory, api, saved, request, gap);
+    const replicas = Number(restoredConfig(saved, request)["num_replicas"] ?? 1);
+    waits.push(
+      eachStream([saved], request, async () => {
+        await slots.run(() => awaitReplicas(api, { stream, replicas, bytes: saved.state.bytes }));
+        onOutcome({ stream, ...uploaded, gap });
+      }),
+    );
+  });
+  await Promise.all(waits);
+}
+
+/** Reports the streams for which `work` fails, and returns the others. */
+async function eachStream(
+  streams: readonly SavedStream[],
+  { copyName, onOutcome }: RestoreRequest,
+  work: (saved: SavedStream) => void | Promise<void>,
+): Promise<readonly SavedStream[]> {
+  const passed: SavedStream[] = [];
   for (const saved of streams) {
-    await attempt(copyName ?? saved.name, async () => {
-      if (await api.hasStream(copyName ?? saved.name)) {
-        throw backupError("it exists: delete it first, or restore a copy with --as");
-      }
-      for (const warning of restoreWarnings(directory, saved, restoredConfig(saved, request))) {
-        directory.deps.warn(warning);
-      }
-      wanted.push(saved);
-    });
+    try {
+      await work(saved);
+      passed.push(saved);
+    } catch (failure) {
+      onOutcome({ stream: copyName ?? saved.name, error: messageOrRethrow(failure) });
+    }
   }
-  for (const saved of copiesBeforeOrigins(wanted, savedConfigOf).flat().reverse()) {
-    await attempt(copyName ?? saved.name, async () =>
-      onOutcome(await restoreStream(directory, api, saved, request)),
+  return passed;
+}
+
+/** Rejects with ServerError if the stream exists, or if tiered storage has a newer copy. */
+async function requireRestorable(
+  api: BackupApi,
+  tier: RestoreTierCheck,
+  saved: SavedStream,
+  { copyName, names, hasTime }: RestoreRequest,
+): Promise<void> {
+  const stream = copyName ?? saved.name;
+  if (await api.hasStream(stream)) {
+    throw backupError(
+      isMqttStream(stream)
+        ? `it exists, and MQTT clients recreate it: restart the servers without their mqtt block, delete ${mqttLogStream} and ${mqttRetainedStream}, restore both, and then put the block back`
+        : "it exists: delete it first, or restore a copy with --as",
     );
   }
+  const newer = copyName === null ? await tier.newerCopyText(saved) : null;
+  if (newer === null) {
+    return;
+  }
+  if (!hasTime || names.length === 0) {
+    throw backupError(
+      `${newer}: run midge tier restore ${stream}, or name the stream and pass --at to restore the point anyway`,
+    );
+  }
+  api.deps.warn(newer);
 }
 
 function chosenStreams(
@@ -92,49 +152,4 @@ function chosenStreams(
     directory.deps.warn(`${title} may lack jobs that were moving between its streams`);
   }
   return streams;
-}
-
-async function restoreStream(
-  { packs, deps }: BackupDirectory,
-  api: BackupApi,
-  saved: SavedStream,
-  options: RestoreOptions,
-): Promise<RestoreOutcome> {
-  const isCopy = options.copyName !== null;
-  const stream = options.copyName ?? saved.name;
-  const config = restoredConfig(saved, options);
-  const rename = subjectRenaming(saved.name, options.copyName);
-  const live = readLiveSet(packs, saved.live);
-  const consumers = isCopy || saved.consumers === null ? [] : readEntries(packs, saved.consumers);
-  const state: JsonObject = { ...saved.state, consumer_count: consumers.length };
-  const ready = await api.retrying(() =>
-    api.request(`STREAM.RESTORE.${stream}`, { config, state }),
-  );
-  const { client } = api.login;
-  const upload = new ArchiveUpload({
-    send: (chunk) => requestApi(client, chunk, (text) => parseJsonObject(text || "{}")),
-    maxPayload: client.maxPayload,
-    s2: deps.compression.s2,
-    subject: String(ready["deliver_subject"]),
-    state: { ...state, midge_origins: (isCopy ? null : saved.origins) ?? undefined },
-    errorOf: (failure) => api.failure(failure),
-  });
-  let bytes = 0;
-  try {
-    await upload.send(consumers);
-    for (const page of liveMessages(packs, saved, live)) {
-      await upload.send(
-        rename === null
-          ? page
-          : page.map((one) => ({ ...one, name: utf8Bytes(rename(textOfBytes(one.name))) })),
-      );
-      bytes += page.reduce((sum, { name, content }) => sum + name.length + content.length, 0);
-      deps.progress(`restoring ${stream}`, bytes);
-    }
-  } catch (failure) {
-    await upload.abandon();
-    throw failure;
-  }
-  await upload.finish();
-  return { stream, messages: live.size, consumers: consumers.length };
 }

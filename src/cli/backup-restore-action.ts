@@ -37,13 +37,22 @@ export async function restore(
     if ("error" in outcome) {
       out.error(`cannot restore stream ${outcome.stream}: ${outcome.error}`);
     } else {
-      const { stream, messages, consumers } = outcome;
+      const { stream, messages, consumers, gap } = outcome;
+      const skipped =
+        gap === null
+          ? ""
+          : `; it continues at sequence ${gap.last + 1}, because another point has used ${gap.first} to ${gap.last}`;
       out.line(
-        `restored ${stream}: ${plural(messages, "message")}, ${plural(consumers, "consumer")}`,
+        `restored ${stream}: ${plural(messages, "message")}, ${plural(consumers, "consumer")}${skipped}`,
       );
     }
   };
   const api = new BackupApi(out.backupDeps, login);
-  await restorePoint(directory, api, { ...options, point, onOutcome });
+  await restorePoint(directory, api, {
+    ...options,
+    point,
+    hasTime: timeMillis !== null,
+    onOutcome,
+  });
   return { time: timeText(point), streams };
 }

@@ -8,9 +8,10 @@ import type { JsonObject } from "../formats/json-fields.ts";
 import { S2StreamWriter } from "../formats/s2-stream.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
 import type { S2Codec } from "../ports/compression.ts";
+import type { Timers } from "../ports/timers.ts";
 import { archiveEntryNames } from "../protocol/snapshot-extension.ts";
 import type { ApiFailure } from "./api-request.ts";
-import type { Request } from "./client-connection.ts";
+import { noRespondersError, type Request, timeoutError } from "./client-connection.ts";
 
 /** The server stores a chunk in one turn, and waits five seconds for the next one. */
 const maxChunkBytes: number = 128 * 1024;
@@ -18,6 +19,11 @@ const chunkTimeoutMillis = 30_000;
 /** The server syncs the whole stream and starts its consumers before its last reply. */
 const finishTimeoutMillis = 300_000;
 const abandonTimeoutMillis = 2000;
+const probeMillis = 2000;
+const probeTimeoutMillis = 10_000;
+/** A route may be reconnecting during fewer probes than this. */
+const maxFailedProbes = 5;
+const silenceErrors: readonly string[] = [timeoutError, noRespondersError];
 const noBytes: Uint8Array = new Uint8Array(0);
 const endEntry: WholeEntry = {
   name: noBytes,
@@ -39,6 +45,12 @@ export interface ArchiveUploadDeps {
   readonly state: JsonObject;
   /** Returns the error with which a method rejects. */
   readonly errorOf: (failure: ApiFailure) => Error;
+}
+
+export interface RestoreProbe {
+  /** See `restoreProbeField`. */
+  readonly subject: string;
+  readonly timers: Timers;
 }
 
 export class ArchiveUpload {
@@ -71,10 +83,27 @@ export class ArchiveUpload {
     }
   }
 
-  /** Resolves when the stream exists. */
-  async finish(): Promise<void> {
+  /** Resolves when the stream exists. With a probe, it rejects soon after the server has died. */
+  async finish(probe: RestoreProbe | null = null): Promise<void> {
     await this.send([endEntry]);
-    await this.#request(noBytes, finishTimeoutMillis);
+    const silence = Promise.withResolvers<never>();
+    using _probes = probe && this.#startProbes(probe, silence.reject);
+    await Promise.race([this.#request(noBytes, finishTimeoutMillis), silence.promise]);
+  }
+
+  #startProbes({ subject, timers }: RestoreProbe, onSilence: (error: Error) => void): Disposable {
+    const { send, errorOf } = this.#deps;
+    let failures = 0;
+    const probe = async (): Promise<void> => {
+      const reply = await send({ subject, payload: noBytes, timeoutMillis: probeTimeoutMillis });
+      failures = reply.ok ? 0 : failures + 1;
+      // A user who may not publish to the subject has to wait for the last reply.
+      const isSilent = !reply.ok && silenceErrors.includes(reply.refusal.description);
+      if (isSilent && failures >= maxFailedProbes) {
+        onSilence(errorOf(reply.refusal));
+      }
+    };
+    return timers.every(probeMillis, () => void probe());
   }
 
   /** Ends the archive without its end entry, so that the server discards it at once. */

@@ -2,6 +2,7 @@
 // An application that declares its streams at each start does not know what an operator has added.
 
 import { allSettings, isKept, keptKeys } from "../formats/metadata-settings.ts";
+import { restoreGapsKey } from "../protocol/restore-extension.ts";
 
 type Metadata = Readonly<Record<string, string>> | null;
 
@@ -14,7 +15,18 @@ export function updatedMetadata(wanted: Metadata, former: Metadata): Metadata {
       ? [[key, value] as const]
       : [];
   });
-  return kept.length === 0 ? wanted : { ...Object.fromEntries(kept), ...wanted };
+  const updated = kept.length === 0 ? wanted : { ...Object.fromEntries(kept), ...wanted };
+  return withRestoreGapsOf(former, updated);
+}
+
+/** A request neither sets nor removes the restore gaps. `former` is null for a new stream. */
+export function withRestoreGapsOf(former: Metadata, wanted: Metadata): Metadata {
+  const gaps = former?.[restoreGapsKey];
+  if (gaps === wanted?.[restoreGapsKey]) {
+    return wanted;
+  }
+  const { [restoreGapsKey]: _, ...others } = wanted ?? {};
+  return gaps === undefined ? others : { ...others, [restoreGapsKey]: gaps };
 }
 
 /**

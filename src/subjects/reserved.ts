@@ -78,3 +78,8 @@ export function isReservedForPublish(subject: string, isSystemAccount: boolean):
 function isLongerThan(text: string, prefix: string): boolean {
   return text.length > prefix.length && text.startsWith(prefix);
 }
+
+/** Servers write these streams, and retry at once after an error. */
+export function isMqttStream(stream: string): boolean {
+  return stream.startsWith("$MQTT_");
+}

@@ -79,7 +79,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "backup",
-    mayImport: ["base", "ports", "formats", "protocol", "client"],
+    mayImport: ["base", "ports", "formats", "subjects", "protocol", "client"],
     responsibility: "saves an account's streams in a directory and restores them, as a client",
   },
   {

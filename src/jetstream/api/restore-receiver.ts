@@ -27,6 +27,8 @@ export interface RestoreReceiverDeps {
   readonly wanted: BackupRequest;
   /** The subject on which chunks arrive. */
   readonly subject: string;
+  /** Requests on this subject get an empty reply until the restore has ended. */
+  readonly probeSubject: string | undefined;
   /** Builds the final reply, as JSON, from the stream or the error. */
   readonly replyOf: (error: ApiError | null, stream: ApiStream | null) => string;
   readonly onEnd: (failure: string | null, bytes: number) => void;
@@ -36,6 +38,7 @@ export class RestoreReceiver {
   readonly #deps: RestoreReceiverDeps;
   readonly #reader: BackupReader;
   #subscription: Disposable | null = null;
+  #probes: Disposable | null = null;
   readonly #timer = new Timer();
   #bytes = 0;
 
@@ -45,10 +48,19 @@ export class RestoreReceiver {
   }
 
   start(): void {
-    const { accountClient, subject, timers, cause } = this.#deps;
+    const { accountClient, subject, probeSubject, timers, cause } = this.#deps;
     this.#subscription = accountClient.subscribe(subject, {
       deliver: (message) => timers.scheduler.load.charge(cause, () => this.#take(message)),
     });
+    if (probeSubject !== undefined) {
+      this.#probes = accountClient.subscribe(probeSubject, {
+        deliver: (message) => {
+          if (message.hasReply) {
+            accountClient.publish(message.reply, "");
+          }
+        },
+      });
+    }
     this.#awaitMore();
   }
 
@@ -96,6 +108,7 @@ export class RestoreReceiver {
     restore.finish((error, stream) => {
       const refusal = error === null ? null : apiErrors.streamRestore(error.description);
       accountClient.publish(reply, replyOf(refusal, stream));
+      this.#probes?.[Symbol.dispose]();
       onEnd(error?.description ?? null, this.#bytes);
     });
   }
@@ -115,6 +128,7 @@ export class RestoreReceiver {
   #fail(reason: string, reply: string): void {
     this.#stop();
     const { restore, accountClient, replyOf, onEnd } = this.#deps;
+    this.#probes?.[Symbol.dispose]();
     restore.abandon();
     if (reply !== "") {
       accountClient.publish(reply, replyOf(apiErrors.streamRestore(withoutDetails(reason)), null));

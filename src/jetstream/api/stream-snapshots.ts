@@ -17,6 +17,14 @@ import {
   shape,
   timeNanos,
 } from "../../formats/json-kinds.ts";
+import {
+  parseRestoreGaps,
+  restoreGapsHeader,
+  restoreGapsKey,
+  restoreGapsText,
+  restoreProbeField,
+  restoreProbeHeader,
+} from "../../protocol/restore-extension.ts";
 import { snapshotExtensionField, snapshotHeaders } from "../../protocol/snapshot-extension.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { apiErrors } from "../api-error.ts";
@@ -179,7 +187,12 @@ export function restoreStream(call: ApiCall): void {
     return;
   }
   const name = call.token(2);
-  const config = wanted.config.name === "" ? { ...wanted.config, name } : wanted.config;
+  const gaps = restoreGapsText(parseRestoreGaps(call.header(restoreGapsHeader) ?? ""));
+  const config = {
+    ...wanted.config,
+    name: wanted.config.name || name,
+    ...(gaps !== "" && { metadata: { ...wanted.config.metadata, [restoreGapsKey]: gaps } }),
+  };
   if (config.name !== name) {
     call.refuse(apiErrors.streamMismatch);
   } else if (pathSeparators.test(name)) {
@@ -214,6 +227,7 @@ function receiveBackup(
   const began = clock.wallNanos();
   const nowMicros = Number(began / bigNanosPerMicro);
   const subject = `$JS.SNAPSHOT.RESTORE.${name}.${context.newId()}`;
+  const probeSubject = call.header(restoreProbeHeader) === null ? undefined : `${subject}_probe`;
   log.notice(`Starting restore for stream ${where}`);
   advise(call, "restore_create", { stream: name });
   new RestoreReceiver({
@@ -225,6 +239,7 @@ function receiveBackup(
     restore,
     wanted: { firstSequence, lastSequence, nowMicros },
     subject,
+    probeSubject,
     replyOf: (error, stream) =>
       goJson({
         type: createdType,
@@ -241,7 +256,7 @@ function receiveBackup(
       }
     },
   }).start();
-  call.answer({ deliver_subject: subject });
+  call.answer({ deliver_subject: subject, [restoreProbeField]: probeSubject });
 }
 
 function advise(

@@ -420,6 +420,7 @@ function originSample({
   lag,
   notGainingMillis = 0,
   offset = 0,
+  undoneMessages = 0,
   sinceRepeatMillis = Number.POSITIVE_INFINITY,
 }: SourceStatus): OriginSample {
   return {
@@ -429,6 +430,7 @@ function originSample({
     heartbeatMillis,
     lag: { messages: lag, notGainingMillis },
     offset,
+    undoneMessages,
     sinceRepeatMillis,
   };
 }

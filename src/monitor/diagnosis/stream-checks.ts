@@ -44,6 +44,8 @@ export interface OriginSample {
   readonly lag?: { readonly messages: number; readonly notGainingMillis: number };
   /** The amount by which a mirror's sequences exceed its origin's. */
   readonly offset?: number;
+  /** The number of a mirror's messages that a restore of its origin has undone. */
+  readonly undoneMessages?: number;
   /** The time since copying last resumed without evidence. */
   readonly sinceRepeatMillis?: number;
 }
@@ -236,15 +238,28 @@ function* checkOrigin(
 
 function* checkHistory(
   stream: StreamName,
-  { name, offset = 0, sinceRepeatMillis = Number.POSITIVE_INFINITY }: OriginSample,
+  {
+    name,
+    offset = 0,
+    undoneMessages = 0,
+    sinceRepeatMillis = Number.POSITIVE_INFINITY,
+  }: OriginSample,
 ): Iterable<Finding> {
   const finding = { ...about(stream), check: "stream_origin", severity: "warning" } as const;
+  const mirrorAdvice =
+    "back the mirror up if you need the messages that the origin has lost, then delete it and create it again, with its consumers";
+  if (undoneMessages > 0) {
+    yield {
+      ...finding,
+      problem: `the mirror has ${plural(undoneMessages, "message")} that a restore of its origin stream ${name} has undone, so it serves no direct gets for the origin`,
+      advice: mirrorAdvice,
+    };
+  }
   if (offset > 0) {
     yield {
       ...finding,
       problem: `the mirror's sequences differ from those of its origin stream ${name} by ${offset}, so it serves no direct gets for the origin, and compare-and-set with its revisions fails`,
-      advice:
-        "back the mirror up if you need the messages that the origin has lost, then delete it and create it again, with its consumers",
+      advice: mirrorAdvice,
     };
   }
   if (sinceRepeatMillis < repeatReportMillis) {

@@ -199,7 +199,8 @@ class ModelRun {
     expect(times).toEqual(this.#points.map(({ time }) => time));
     for (const { time, streams, stored } of this.#points) {
       expect(await world.restore(time)).toEqual(names.toSorted());
-      for (const [name, { messages, last, maxMessages }] of streams) {
+      for (const [name, { messages, maxMessages }] of streams) {
+        const last = Math.max(...this.#points.map((point) => point.streams.get(name)?.last ?? 0));
         const restored = await world.messages(name, spare);
         const plain = restored.map(({ seq, subject, data }) => ({
           seq,

@@ -6,6 +6,7 @@ import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import { utf8Bytes } from "../../../base/text.ts";
 import { goJson } from "../../../formats/go-json.ts";
+import { isMqttStream } from "../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
 import type { KeptReplies } from "../committer.ts";
@@ -191,11 +192,6 @@ export class AckQueue implements Disposable {
  */
 export function reportsOutageAsError(stream: string): boolean {
   return stream.startsWith("OBJ_") || isMqttStream(stream);
-}
-
-/** Servers write these streams, and retry at once after an error. */
-export function isMqttStream(stream: string): boolean {
-  return stream.startsWith("$MQTT_");
 }
 
 /** The response to a publish that a stream does not acknowledge. */

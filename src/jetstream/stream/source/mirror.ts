@@ -6,6 +6,7 @@ import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withoutHeaders } from "../../../protocol/headers.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
+import type { RestoreGap } from "../../../protocol/restore-extension.ts";
 import type { ApiError } from "../../api-error.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
@@ -47,6 +48,7 @@ export class Mirror implements OriginSink {
   #formerConsumerName: string;
   #direct: Disposable | null = null;
   #isOriginLinearizable = false;
+  #restoreGaps: readonly RestoreGap[] = [];
 
   constructor(
     core: StreamCore,
@@ -176,6 +178,32 @@ export class Mirror implements OriginSink {
     }
   }
 
+  /** The mirror would return an undone value for a key that the origin has not written since. */
+  setRestoreGaps(gaps: readonly RestoreGap[]): void {
+    this.#restoreGaps = gaps;
+    if (this.#hasUndoneMessages) {
+      this.#endDirect();
+      this.#position.setNear(false);
+    }
+  }
+
+  /** With an offset, the gaps do not refer to the mirror's sequences. */
+  get undoneMessages(): number {
+    const { index } = this.#core.store;
+    const gaps = this.offset === 0 ? this.#restoreGaps : [];
+    return gaps.reduce((sum, { first, last }) => sum + index.countBetween(first, last), 0);
+  }
+
+  /** This ends when the mirror's limits or newer values have removed them. */
+  get #hasUndoneMessages(): boolean {
+    for (const { first, last } of this.#restoreGaps) {
+      if (this.#core.store.nextPresent(first) <= last) {
+        return true;
+      }
+    }
+    return false;
+  }
+
   consumerReady(): void {
     if (this.reader.isDurable && this.#formerConsumerName !== this.consumerName) {
       // Left behind, it would keep an interest stream from ever removing a message.
@@ -239,12 +267,17 @@ export class Mirror implements OriginSink {
 
   /**
    * Starts serving the origin's direct gets once the mirror has nearly caught up, provided that it
-   * has the same sequences.
+   * has the same sequences and no undone messages.
    */
   #serveDirect(pending: number): void {
     const isCopy =
       pending < maxLagToServe && this.#position.offset === 0 && !this.#isOriginLinearizable;
-    if (this.#direct === null && isCopy && this.#core.config.mirrorDirect) {
+    if (
+      this.#direct === null &&
+      isCopy &&
+      this.#core.config.mirrorDirect &&
+      !this.#hasUndoneMessages
+    ) {
       this.#direct = this.#core.serveDirect(this.source.name);
       this.#position.setNear(true);
     }

@@ -123,6 +123,8 @@ export interface SourceStatus
   readonly sequence: number;
   /** The amount by which a mirror's sequences exceed its origin's. */
   readonly offset?: number;
+  /** The number of a mirror's messages that a restore of its origin has undone. */
+  readonly undoneMessages?: number;
   /** The time since copying last resumed without evidence, if it ever has. */
   readonly sinceRepeatMillis?: number;
   /** The time since the origin was last heard from, or null if it never was. */
@@ -280,6 +282,7 @@ export class SourceReader {
     const {
       source,
       offset = 0,
+      undoneMessages = 0,
       record: { repeatedMillis },
     } = this.#sink;
     const now = this.#core.clock.monotonicMillis();
@@ -295,6 +298,7 @@ export class SourceReader {
       notGainingMillis: this.#lag.notGainingMillis(now),
       sequence: this.#sink.kind === "source" ? position : 0,
       offset,
+      ...(undoneMessages > 0 && { undoneMessages }),
       ...(repeatedMillis > 0 && {
         sinceRepeatMillis: this.#core.clock.wallMillis() - repeatedMillis,
       }),
@@ -544,6 +548,7 @@ export class SourceReader {
       this.deleteConsumer(name);
     }
     sink.consumerReady(consumer);
+    sink.setRestoreGaps?.(stream.restoreGaps);
     sink.setLinearizable?.(stream.isLinearizable);
     const check = this.#check;
     const step = check.opened(consumer, stream);

@@ -7,6 +7,11 @@ import { exactInteger } from "../../../formats/exact-json.ts";
 import { goTime, parseGoTime } from "../../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
+import {
+  parseRestoreGaps,
+  type RestoreGap,
+  restoreGapsHeader,
+} from "../../../protocol/restore-extension.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
@@ -75,6 +80,7 @@ export interface OriginStream {
   /** See `previousHeader`. Null if the origin does not report it. */
   readonly previous: MessageStamp | null;
   readonly isLinearizable: boolean;
+  readonly restoreGaps: readonly RestoreGap[];
   /** Also true if the origin does not report its retention, as nats-server does not. */
   readonly mayBeQueue: boolean;
 }
@@ -173,6 +179,7 @@ export function originStream(headers: Uint8Array): OriginStream {
     identity: headerValue(headers, identityHeader) ?? "",
     previous: [sequence, timeMicros].every(Number.isSafeInteger) ? { sequence, timeMicros } : null,
     isLinearizable: headerValue(headers, readsHeader) === "linearizable",
+    restoreGaps: parseRestoreGaps(headerValue(headers, restoreGapsHeader) ?? ""),
     mayBeQueue: (headerValue(headers, retentionHeader) ?? "workqueue") === "workqueue",
   };
 }
