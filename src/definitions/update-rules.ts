@@ -14,6 +14,7 @@ export const risks = {
   repeatsOnNatsServer: "can repeat messages on nats-server",
   reducesReplicas: "reduces replicas",
   isPermanent: "cannot be undone",
+  endsProtection: "ends the protection",
   deletesConsumer: "can delete consumers",
 } as const;
 

@@ -33,7 +33,7 @@ export interface UnsafeUpdate {
    */
   readonly when: "fromKept" | "toUnkept" | "addsGuarantee";
   /** A key of `risks` in `src/definitions/update-rules.ts`. */
-  readonly risk: "discards" | "skips" | "repeats" | "isPermanent";
+  readonly risk: "discards" | "skips" | "repeats" | "isPermanent" | "endsProtection";
 }
 
 export const metadataSettings = {
@@ -83,6 +83,15 @@ export const metadataSettings = {
     keptWith: null,
     guarantee: "tiered_storage",
     unsafeUpdate: { when: "addsGuarantee", risk: "isPermanent" },
+  },
+  protected: {
+    key: "midge.protected",
+    asset: "stream",
+    values: ["true"],
+    kept: ["true"],
+    keptWith: null,
+    guarantee: "protection",
+    unsafeUpdate: { when: "fromKept", risk: "endsProtection" },
   },
   deadLetterSubject: {
     key: "midge.dead_letter.subject",

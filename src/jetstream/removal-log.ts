@@ -1,12 +1,13 @@
-// Logs each request that has destroyed stored data, with the client that sent it. A user's flood of
-// one kind of request is summarized, and uses up neither another user's lines nor those of another
-// kind.
+// Logs each request that has destroyed stored data, with the client that sent it and its time. A
+// user's flood of one kind of request is summarized, and uses up neither another user's lines nor
+// those of another kind.
 
 import { loggable } from "../base/loggable.ts";
 import { plural } from "../base/plural.ts";
-import { millisPerSecond } from "../base/time-units.ts";
+import { bigNanosPerMilli, millisPerSecond } from "../base/time-units.ts";
 import { Timer, type TimerSource } from "../base/timer.ts";
 import type { ClientInfo } from "../broker/imports/request-info.ts";
+import { goTime } from "../formats/go-time.ts";
 import type { Log } from "../ports/log.ts";
 
 const summaryMillis = 10_000;
@@ -28,6 +29,8 @@ export interface Removal {
     | "purge"
     | "rollup"
     | "limit reduction"
+    | "filter reduction"
+    | "protection removal"
     | "consumer reset"
     | "peer removal";
   /** "ACCOUNT > STREAM", or "" if it concerns no single stream. */
@@ -46,6 +49,8 @@ interface Series {
   readonly kind: Removal["kind"];
   /** The latest client. */
   client: Remover;
+  /** The time of the first request that has no line. */
+  sinceMillis: number;
   lines: number;
   /** The requests of this interval that have no line. */
   requests: number;
@@ -65,11 +70,12 @@ export class RemovalLog implements Disposable {
     this.#timers = timers;
   }
 
-  add(removal: Removal, client: Remover): void {
+  /** `atMillis` is the wall time before the removal began, so a backup up to then has the data. */
+  add(removal: Removal, client: Remover, atMillis: number): void {
     const isRoutine = removal.isRoutine === true || client?.kind === "JetStream";
-    const isLogged = !isRoutine && this.#admit(removal, client);
+    const isLogged = !isRoutine && this.#admit(removal, client, atMillis);
     if (isLogged || this.#log.isDebug) {
-      const line = `JetStream ${loggable(removal.text)} by ${clientText(client)}`;
+      const line = `JetStream ${loggable(removal.text)} by ${clientText(client)}, at ${instantOf(atMillis)}`;
       this.#log[isLogged ? "notice" : "debug"](line);
     }
   }
@@ -81,7 +87,7 @@ export class RemovalLog implements Disposable {
   }
 
   /** Returns false if the request is left to a summary. */
-  #admit({ kind, stream, messages = 0 }: Removal, client: Remover): boolean {
+  #admit({ kind, stream, messages = 0 }: Removal, client: Remover, atMillis: number): boolean {
     const key = JSON.stringify([kind, client?.acc, userOf(client)]);
     if (this.#series.size >= maxRemovalSeries && !this.#series.has(key)) {
       this.#summarize();
@@ -94,6 +100,7 @@ export class RemovalLog implements Disposable {
       return true;
     }
     series.client = client;
+    series.sinceMillis = Math.min(series.sinceMillis, atMillis);
     series.requests++;
     series.messages += messages;
     if (series.streams.size < maxSummaryStreams) {
@@ -128,7 +135,16 @@ export class RemovalLog implements Disposable {
 
 function newSeries(kind: Removal["kind"], lines: number): Series {
   const streams = new Set<string>();
-  return { kind, client: null, lines, requests: 0, messages: 0, streams, hasMoreStreams: false };
+  return {
+    kind,
+    client: null,
+    sinceMillis: Number.POSITIVE_INFINITY,
+    lines,
+    requests: 0,
+    messages: 0,
+    streams,
+    hasMoreStreams: false,
+  };
 }
 
 /** Clients without a user name, such as those with a token, are identified by their address. */
@@ -137,13 +153,19 @@ function userOf(client: Remover): string {
   return user === "" || user === "[REDACTED]" ? ` ${client?.host ?? ""}` : user;
 }
 
-function summaryOf({ kind, client, requests, messages, streams, hasMoreStreams }: Series): string {
+/** The log's own timestamp may be local time. This form is what `midge backup` takes for `--at`. */
+function instantOf(wallMillis: number): string {
+  return goTime(BigInt(Math.floor(wallMillis)) * bigNanosPerMilli);
+}
+
+function summaryOf(series: Series): string {
+  const { kind, client, sinceMillis, requests, messages, streams, hasMoreStreams } = series;
   const names = [...streams].filter((name) => name !== "").map((name) => `'${loggable(name)}'`);
   const where = names.length === 0 ? "" : ` in ${names.join(", ")}`;
   const amount = messages === 0 ? "" : `, which removed ${plural(messages, "message")},`;
   const count = plural(requests, `more ${kind}`);
   const seconds = summaryMillis / millisPerSecond;
-  return `JetStream had ${count}${where}${hasMoreStreams ? " and other streams" : ""} within the last ${seconds} seconds${amount} by ${clientText(client)}`;
+  return `JetStream had ${count}${where}${hasMoreStreams ? " and other streams" : ""} within the last ${seconds} seconds${amount} by ${clientText(client)}, the first at ${instantOf(sinceMillis)}`;
 }
 
 function clientText(client: Remover): string {

@@ -64,6 +64,7 @@ export class ApiCall {
   readonly tokens: readonly string[];
   /** The request body. */
   readonly text: string;
+  readonly #beganMillis: number;
   readonly #form: ReplyForm;
   readonly #operation: ApiOperation;
   readonly #onResult: (result: ExecutionResult) => void;
@@ -93,6 +94,7 @@ export class ApiCall {
     const { subject, skipped, text, client, isRelayed } = operation;
     this.context = context;
     this.account = account;
+    this.#beganMillis = context.clock.wallMillis();
     this.#form = form;
     this.#operation = operation;
     this.#onResult = onResult;
@@ -206,7 +208,7 @@ export class ApiCall {
 
   /** Logs that this request has destroyed data, and which client sent it. */
   logRemoval(removal: Removal): void {
-    this.context.removals.add(removal, this.#operation.client);
+    this.context.removals.add(removal, this.#operation.client, this.#beganMillis);
   }
 
   /**

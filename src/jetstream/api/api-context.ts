@@ -133,7 +133,7 @@ export interface ApiAccount {
   createStream(config: StreamConfig, isPedantic: boolean, onDone: OnStream): void;
   /** Like createStream. Changes to immutable fields are rejected. */
   updateStream(config: StreamConfig, isPedantic: boolean, onDone: OnStream): void;
-  deleteStream(name: string, onDone: OnApiDone): void;
+  deleteStream(name: string, onDone: OnApiDone, check?: DeletionCheck): void;
   /** Prepares a stream to be filled from a backup, with the same checks as createStream. */
   restoreStream(config: StreamConfig, onReady: OnChange<StreamRestore>): void;
 }
@@ -164,6 +164,9 @@ export interface ConsumerChanges {
 
 /** "" means create or update. */
 export type ConsumerAction = "" | "create" | "update";
+
+/** Is called after the stream's earlier changes. An error prevents the deletion. */
+export type DeletionCheck = (config: StreamConfig) => ApiError | null;
 
 /** `failure` is null on success. */
 export type OnApiDone = (failure: ApiError | null) => void;
@@ -368,7 +371,7 @@ export interface StreamCatalog {
   /** The result is the stream's info as JSON text. Creating an identical stream again succeeds. */
   create(change: StreamChange, onDone: OnChange<string>): void;
   update(change: StreamChange, onDone: OnChange<string>): void;
-  delete(account: string, stream: string, onDone: OnChange<null>): void;
+  delete(account: string, stream: string, onDone: OnChange<null>, check?: DeletionCheck): void;
   restore(change: StreamChange, onReady: OnChange<StreamRestore>, relay?: RestoreRelay): void;
   /** The copy of the stream on this server. */
   find(account: ApiAccount, stream: string): ApiStream | null;

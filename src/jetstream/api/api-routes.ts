@@ -102,6 +102,7 @@ const newConsumer: RouteOptions = {
   // The subject names the consumer.
   isIdempotent: (tokens) => tokens.length > 3,
   chooseName: chooseConsumerName,
+  isAnnounced: true,
 };
 const admin: RouteOptions = { ...unchecked, scope: "meta" };
 const systemAdmin: RouteOptions = { ...admin, isSystem: true };

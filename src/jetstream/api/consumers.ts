@@ -24,7 +24,7 @@ import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
 import { consumerInfoJson, withConsumerInfo } from "./consumer-info.ts";
 import { importConsumerState } from "./migration-requests.ts";
-import { consumerDeletion, consumerReset } from "./removals.ts";
+import { consumerDeletion, consumerReset, unlessUnread } from "./removals.ts";
 import { listLimit, namesLimit, pageOf } from "./stream-lists.ts";
 
 const pageKind = shape("server.JSApiConsumersRequest", { offset: integer });
@@ -129,18 +129,25 @@ export function deleteConsumer(call: ApiCall): void {
   const found = call.context.catalog.find(call.account, call.token(2));
   const stream = found?.isOfflineFor(name) ? found : call.stream(call.token(2));
   const consumer = stream?.consumer(name) ?? null;
-  if (stream !== null && call.check(consumer !== null, apiErrors.consumerNotFound)) {
-    const log = consumerDeletion(call, stream, name);
+  if (stream === null) {
+    return;
+  }
+  if (consumer === null) {
+    call.refuse(apiErrors.consumerNotFound);
+    return;
+  }
+  unlessUnread(call, stream, consumer, "delete", () => {
+    const log = consumerDeletion(call, stream, consumer);
     stream.deleteConsumer(name, (error) => {
       if (error === null) {
         log();
       }
-      if (error === null && consumer !== null && !consumer.config.direct) {
+      if (error === null && !consumer.config.direct) {
         call.context.catalog.consumersChanged(stream, -1, consumer);
       }
       call.conclude(error);
     });
-  }
+  });
 }
 
 /**

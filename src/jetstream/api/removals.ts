@@ -1,11 +1,21 @@
-// Describes what the destructive API requests remove, for the log of removals. Each function is
-// called before the change, and returns the function to call once it has succeeded.
+// Describes what the destructive API requests remove, for the log of removals. Each description is
+// taken before the change, and returns the function to call once it has succeeded.
 
 import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
-import { goDuration } from "../../formats/go-time.ts";
 import { Fields } from "../../formats/json-fields.ts";
+import { isProtected, protectedKey } from "../../formats/stream-protection.ts";
+import { apiErrors } from "../api-error.ts";
 import { feedsCopy } from "../consumer/config/consumer-config.ts";
+import type { ConsumerStatus } from "../consumer/consumer-status.ts";
+import {
+  consumerRefusal,
+  droppedPatterns,
+  isShortForm,
+  protectsUnread,
+  reductionText,
+  streamReductions,
+} from "../protection.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
@@ -20,12 +30,8 @@ interface StreamSize {
 /** The clients give the consumers of their watchers and ordered subscriptions at most this long. */
 const maxTransientNanos: bigint = 5n * 60_000n * bigNanosPerMilli;
 
-const limits: readonly (readonly [name: string, read: (config: StreamConfig) => number])[] = [
-  ["max_msgs", ({ maxMessages }) => maxMessages],
-  ["max_bytes", ({ maxBytes }) => maxBytes],
-  ["max_msgs_per_subject", ({ maxMessagesPerSubject }) => maxMessagesPerSubject],
-  ["max_age", ({ maxAgeNanos }) => Number(maxAgeNanos)],
-];
+/** The subjects or filters that one line names. */
+const maxNamedPatterns = 5;
 
 export function streamDeletion(call: ApiCall, account: string, name: string, how = ""): () => void {
   const size = sizeBefore(call, account, name);
@@ -41,18 +47,35 @@ export function streamDeletion(call: ApiCall, account: string, name: string, how
   };
 }
 
-/** The result takes the stream's info after the update. It logs nothing unless a limit is lower. */
-export function limitReduction(call: ApiCall, config: StreamConfig): (info: string) => void {
+/**
+ * The result takes the stream's info after the update. It logs nothing unless the stream keeps less
+ * than before, or has lost its protection.
+ */
+export function streamUpdate(call: ApiCall, config: StreamConfig): (info: string) => void {
   const { context, account } = call;
   const former = context.configOf(account.name, config.name);
-  const changes = former === null ? [] : reductionsOf(former, config);
-  if (changes.length === 0) {
+  const stream = `${account.name} > ${config.name}`;
+  if (former === null) {
     return () => undefined;
   }
-  const size = sizeBefore(call, account.name, config.name);
-  const stream = `${account.name} > ${config.name}`;
+  // An update that ends the protection succeeds only if it changes nothing else.
+  if (isProtected(former.metadata) && config.metadata?.[protectedKey] === "") {
+    const text = `protection of stream '${stream}' was removed`;
+    return () => call.logRemoval({ kind: "protection removal", stream, text });
+  }
+  const reductions = isShortForm(config)
+    ? []
+    : streamReductions(former, config).filter(({ after }) => after !== "limits");
+  const dropped = isShortForm(config) ? [] : droppedPatterns(former.subjects, subjectsOf(config));
+  const changes = [
+    ...reductions.map(reductionText),
+    ...(dropped.length === 0 ? [] : [`subjects without ${listed(dropped)}`]),
+  ];
+  const removes = reductions.some(({ field }) => field !== "num_replicas");
+  const size = removes ? sizeBefore(call, account.name, config.name) : (): null => null;
   return (info) => {
-    const [before, after] = [size(), sizeIn(info)];
+    const before = size();
+    const after = before && sizeIn(info);
     let messages: number | undefined;
     let amount = "";
     if (before !== null && after !== null) {
@@ -61,37 +84,89 @@ export function limitReduction(call: ApiCall, config: StreamConfig): (info: stri
       // A large backlog is removed in steps, after the reply.
       amount = `, which has so far removed ${messages} of ${plural(all, "message")},`;
     }
-    const text = `stream '${stream}' was limited (${changes.join(", ")})${amount}`;
-    call.logRemoval({ kind: "limit reduction", stream, text, messages });
+    if (changes.length > 0) {
+      const text = `stream '${stream}' was limited (${changes.join(", ")})${amount}`;
+      call.logRemoval({ kind: "limit reduction", stream, text, messages });
+    }
   };
 }
 
-/** A limit of 0 or less is none. */
-function reductionsOf(former: StreamConfig, config: StreamConfig): readonly string[] {
-  const changes = limits.flatMap(([name, read]) => {
-    const [before, after] = [read(former), read(config)];
-    const text = (value: number): string => (name === "max_age" ? goDuration(value) : `${value}`);
-    const isLower = after > 0 && (before <= 0 || after < before);
-    return isLower
-      ? `${name} from ${before > 0 ? text(before) : "unlimited"} to ${text(after)}`
-      : [];
-  });
-  return former.retention === "limits" && config.retention !== "limits"
-    ? [...changes, `retention from limits to ${config.retention}`]
-    : changes;
+/** A stream without subjects or origins listens on its name. */
+function subjectsOf({ name, subjects, mirror, sources }: StreamConfig): readonly string[] {
+  return subjects.length === 0 && mirror === null && sources.length === 0 ? [name] : subjects;
 }
 
-export function consumerDeletion(call: ApiCall, stream: ApiStream, name: string): () => void {
-  const consumer = stream.consumer(name);
-  const isRoutine = consumer !== null && isTransient(stream, consumer);
-  const status = isRoutine || consumer?.offlineReason !== "" ? null : consumer.status();
-  const amount =
-    status === null
-      ? ""
-      : ` with ${status.ackPending} unacknowledged and ${status.isCounting ? "up to " : ""}${plural(status.pending, "undelivered message")}`;
+function listed(patterns: readonly string[]): string {
+  const more = patterns.length - maxNamedPatterns;
+  const named = patterns.slice(0, maxNamedPatterns).map((pattern) => JSON.stringify(pattern));
+  return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}
+
+/**
+ * Calls `proceed`, unless the stream is protected and the change would discard messages that the
+ * consumer has not finished. That is decided on an exact count, for which it may have to wait.
+ */
+export function unlessUnread(
+  call: ApiCall,
+  stream: ApiStream,
+  consumer: ApiConsumer,
+  change: "delete" | "narrow",
+  proceed: () => void,
+): void {
+  const decide = (isStopped: boolean): void => {
+    const status = isStopped ? null : consumer.status();
+    if (status === null) {
+      call.refuse(apiErrors.clusterNotAvail);
+    } else if (status.ackPending + status.pending + (status.keyOrder?.backlogged ?? 0) > 0) {
+      call.refuse(consumerRefusal(change, unreadText(status)));
+    } else {
+      proceed();
+    }
+  };
+  if (protectsUnread(stream.access.config, consumer.config) && consumer.whenCounted) {
+    consumer.whenCounted(decide);
+  } else {
+    proceed();
+  }
+}
+
+export function consumerDeletion(
+  call: ApiCall,
+  stream: ApiStream,
+  consumer: ApiConsumer,
+): () => void {
+  const isRoutine = isTransient(stream, consumer);
   const label = labelOf(stream);
-  const text = `consumer '${label} > ${name}' was deleted${amount}`;
+  const state = isRoutine ? "" : stateText(consumer);
+  const text = `consumer '${label} > ${consumer.name}' was deleted${state}`;
   return () => call.logRemoval({ kind: "consumer deletion", stream: label, text, isRoutine });
+}
+
+/** `dropped` has the filters that the update narrows or removes. */
+export function filterReduction(
+  call: ApiCall,
+  stream: ApiStream,
+  consumer: ApiConsumer,
+  dropped: readonly string[],
+): () => void {
+  const isRoutine = isTransient(stream, consumer) || feedsCopy(consumer.config);
+  const label = labelOf(stream);
+  const text = `filter ${listed(dropped)} of consumer '${label} > ${consumer.name}' was narrowed or removed${stateText(consumer)}`;
+  return () => call.logRemoval({ kind: "filter reduction", stream: label, text, isRoutine });
+}
+
+/** Has the position from which the consumer can be created again. */
+function stateText(consumer: ApiConsumer): string {
+  const status = consumer.offlineReason === "" ? consumer.status() : null;
+  return status === null ? "" : ` with ${unreadText(status)} (${positionText(status)})`;
+}
+
+function unreadText({ ackPending, pending, isCounting }: ConsumerStatus): string {
+  return `${ackPending} unacknowledged and ${isCounting ? "up to " : ""}${plural(pending, "undelivered message")}`;
+}
+
+function positionText({ ackFloor, delivered }: ConsumerStatus): string {
+  return `ack floor ${ackFloor.streamSequence}, delivered up to ${delivered.streamSequence}`;
 }
 
 /** The result takes the sequence from which delivery starts again. */
@@ -100,9 +175,9 @@ export function consumerReset(
   stream: ApiStream,
   consumer: ApiConsumer,
 ): (startsFrom: number) => void {
-  const { delivered, ackFloor, ackPending } = consumer.status();
+  const status = consumer.status();
   const label = labelOf(stream);
-  const before = `ack floor ${ackFloor.streamSequence}, delivered up to ${delivered.streamSequence}, ${ackPending} unacknowledged`;
+  const before = `${positionText(status)}, ${status.ackPending} unacknowledged`;
   // A mirror or source resets its consumer whenever it reconnects.
   const isRoutine = feedsCopy(consumer.config) || consumer.config.ackPolicy === "flow_control";
   return (startsFrom) => {

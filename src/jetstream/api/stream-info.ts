@@ -15,6 +15,7 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import {
   externalJson,
+  type StreamDescription,
   streamConfigJson,
   transformsJson,
 } from "../stream/config/stream-config-json.ts";
@@ -88,6 +89,20 @@ export function streamInfoJson(
         : undefined,
     ts: goTime(context.clock.wallNanos()),
     tiered_storage: tier,
+  };
+}
+
+/** The info of a stream whose leader cannot reply. Client libraries require a `state`. */
+export function unavailableStreamJson(
+  context: ApiContext,
+  { config, createdNanos }: StreamDescription,
+): object {
+  const metadata = reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context);
+  return {
+    config: streamConfigJson({ ...config, metadata }),
+    created: goTime(createdNanos),
+    state: {},
+    ts: goTime(context.clock.wallNanos()),
   };
 }
 

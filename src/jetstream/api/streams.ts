@@ -7,13 +7,14 @@ import { flag, integer, type Kind, plainText, sequence, shape } from "../../form
 import { closureOf } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
 import { withStreamLevel } from "../asset-level.ts";
+import { deletionRefusal, purgeRefusal } from "../protection.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamChange } from "./api-context.ts";
 import { checkBucket } from "./bucket-checks.ts";
 import { streamMigrationJson } from "./migration-requests.ts";
-import { labelOf, limitReduction, streamDeletion } from "./removals.ts";
+import { labelOf, streamDeletion, streamUpdate } from "./removals.ts";
 import {
   countSubjects,
   maxSubjectDetails,
@@ -63,7 +64,7 @@ export function updateStream(call: ApiCall): void {
   const request = streamRequest(call);
   if (request !== null && checkBucket(call, request.config)) {
     const change = changeOf(call, request.config, request.isPedantic);
-    const log = limitReduction(call, request.config);
+    const log = streamUpdate(call, request.config);
     call.context.catalog.update(
       change,
       call.afterChange((info) => {
@@ -130,7 +131,7 @@ export function deleteStream(call: ApiCall): void {
     log();
     call.conclude(null);
   });
-  call.context.catalog.delete(call.account.name, call.token(2), onDone);
+  call.context.catalog.delete(call.account.name, call.token(2), onDone, deletionRefusal);
 }
 
 /** `STREAM.PURGE.<stream>` */
@@ -145,12 +146,15 @@ export function purgeStream(call: ApiCall): void {
   }
   const { config } = stream.access;
   const closure = closureOf(config.metadata);
+  const protection = purgeRefusal(config, wanted.filter);
   if (config.sealed) {
     call.refuse(apiErrors.streamSealed);
   } else if (closure !== null) {
     call.refuse(apiErrors.streamPurgeFailed(closure.reason));
   } else if (config.denyPurge) {
     call.refuse(apiErrors.streamPurgeFailed("stream purge not permitted"));
+  } else if (protection !== null) {
+    call.refuse(protection);
   } else {
     const { seq, keep, filter } = wanted;
     stream.access.purge(

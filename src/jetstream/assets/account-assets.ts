@@ -12,6 +12,7 @@ import {
   type AccountUsage,
   type ApiAccount,
   ApiCounts,
+  type DeletionCheck,
   type OnApiDone,
   type OnChange,
   type OnStream,
@@ -31,6 +32,7 @@ import {
   type ValidationScope,
   validateCreate,
   validateUpdate,
+  withoutProtection,
 } from "./account-checks.ts";
 import type { AccountDeps, Tenant } from "./account-deps.ts";
 import { AccountRestore, type RestoreOptions } from "./account-restore.ts";
@@ -154,11 +156,21 @@ export class AccountAssets implements ApiAccount {
         done(missingStreamError(scope, wanted, isPedantic), null);
         return;
       }
+      const former = local.access.config;
+      const isStopped = local.offlineReason !== "" || local.failure !== null;
+      if (isStopped && withoutProtection(scope, former, wanted) !== null) {
+        const checked = validateUpdate(scope, former, wanted, isPedantic, null);
+        if (checked.ok) {
+          this.host.relabel(local, checked.value, () => done(null, local));
+        } else {
+          done(checked.refusal, null);
+        }
+        return;
+      }
       if (local.offlineReason !== "") {
         done(apiErrors.streamOfflineReason(local.offlineReason), null);
         return;
       }
-      const former = local.access.config;
       const consumerError = changesConsumerLimits(former, wanted)
         ? consumerLimitError(local.consumerSet.all, wanted.consumerLimits)
         : null;
@@ -173,11 +185,12 @@ export class AccountAssets implements ApiAccount {
     });
   }
 
-  deleteStream(name: string, onDone: OnApiDone): void {
+  deleteStream(name: string, onDone: OnApiDone, check?: DeletionCheck): void {
     this.#changes.runThen(name, onDone, (done) => {
       const local = this.stream(name);
-      if (local === null) {
-        done(apiErrors.streamNotFound);
+      const refusal = local && check?.(local.access.config);
+      if (local === null || refusal) {
+        done(refusal ?? apiErrors.streamNotFound);
         return;
       }
       const onErased = (failure: string | null): void => {

@@ -54,6 +54,7 @@ export function* recoverStream(
   yield* forEachInBatches(found.consumers, stepDirectories, (one) => consumers.push(one));
   const openOffline = (reason: string): AccountStream => {
     const offline = assets.host.openOffline(description, reason);
+    offline.isSupported = offlineReason === "";
     for (const consumer of consumers) {
       offline.consumerSet.adoptOffline(offlineConsumer(readConsumer(consumer).description, reason));
     }

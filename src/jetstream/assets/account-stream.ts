@@ -27,6 +27,8 @@ export class AccountStream implements ApiStream {
    * The replica ID that a memory stream, which has no marker file, keeps while JetStream restarts.
    */
   keptReplica: ReplicaId | undefined;
+  /** False if the stored configuration may have fields that this release does not know. */
+  isSupported = true;
   #offlineReason = "";
   /** Whether the stream stays offline even when its damaged consumers have been deleted. */
   #staysOffline = false;
@@ -190,6 +192,17 @@ export class AccountStream implements ApiStream {
         }
       }
     });
+  }
+
+  /**
+   * Takes a configuration that differs only in its metadata, while the stream applies no entries.
+   */
+  relabel(config: StreamConfig): void {
+    if (this.stream === null) {
+      Object.assign(this.access, { config });
+    } else {
+      this.stream.relabel(config);
+    }
   }
 
   /**

@@ -7,7 +7,7 @@ import type { StreamEvents } from "../stream/stream-deps.ts";
 import type { AccountDeps } from "./account-deps.ts";
 
 export function rollupEvents(
-  { requester, removals }: Pick<AccountDeps, "requester" | "removals">,
+  { requester, removals, clock }: Pick<AccountDeps, "requester" | "removals" | "clock">,
   location: { readonly account: string; readonly stream: string },
 ): Required<Pick<StreamEvents, "senderOf" | "onRolledUp">> {
   const { account } = location;
@@ -24,7 +24,12 @@ export function rollupEvents(
     onRolledUp: (sender, messages) => {
       const stream = `${account} > ${location.stream}`;
       const text = `stream '${stream}' was rolled up, which removed ${plural(messages, "message")},`;
-      removals.add({ kind: "rollup", stream, text, messages, isRoutine: messages === 0 }, sender);
+      const isRoutine = messages === 0;
+      removals.add(
+        { kind: "rollup", stream, text, messages, isRoutine },
+        sender,
+        clock.wallMillis(),
+      );
     },
   };
 }

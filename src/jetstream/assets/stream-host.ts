@@ -313,6 +313,28 @@ export class StreamHost {
     });
   }
 
+  /**
+   * Replaces the metadata of an unreplicated stream that is offline or has failed. If it cannot be
+   * stored, it lasts until a restart, so that a failed disk does not prevent the stream's deletion.
+   */
+  relabel(local: AccountStream, config: StreamConfig, onDone: () => void): void {
+    const finish = (failure: string | null): void => {
+      if (failure !== null) {
+        this.#deps.log.warn(
+          `JetStream stream '${this.#account.name} > ${local.name}' has its new metadata only until a restart: ${failure}`,
+        );
+      }
+      local.relabel(config);
+      this.#account.advisories.stream(local.name, "modify");
+      onDone();
+    };
+    if (local.isSupported) {
+      this.persist({ config, createdNanos: local.access.createdNanos }, finish);
+    } else {
+      finish("this release cannot rewrite its configuration");
+    }
+  }
+
   /** Frees the stream's name and subjects at once. */
   unlist(local: AccountStream): void {
     if (this.#streams.get(local.name) === local) {

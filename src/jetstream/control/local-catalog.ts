@@ -12,6 +12,7 @@ import {
   type ApiAccount,
   type ApiContext,
   type ApiStream,
+  type DeletionCheck,
   type OnChange,
   type OnStream,
   resultOf,
@@ -67,12 +68,12 @@ export class LocalCatalog implements StreamCatalog {
     };
   }
 
-  delete(name: string, stream: string, onDone: OnChange<null>): void {
+  delete(name: string, stream: string, onDone: OnChange<null>, check?: DeletionCheck): void {
     const account = this.#context().account(name);
     if (account === null) {
       onDone(resultOf(apiErrors.streamNotFound, null));
     } else {
-      account.deleteStream(stream, (error) => onDone(resultOf(error, null)));
+      account.deleteStream(stream, (error) => onDone(resultOf(error, null)), check);
     }
   }
 

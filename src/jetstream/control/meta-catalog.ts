@@ -13,6 +13,7 @@ import {
   type ApiConsumer,
   type ApiStream,
   type ChangeResult,
+  type DeletionCheck,
   type OnChange,
   type RestoreRelay,
   resultOf,
@@ -32,7 +33,7 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "../api/request-dispatch.ts";
-import { streamInfoJson } from "../api/stream-info.ts";
+import { streamInfoJson, unavailableStreamJson } from "../api/stream-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import {
   changesConsumerLimits,
@@ -41,6 +42,7 @@ import {
   type ValidationScope,
   validateCreate,
   validateUpdate,
+  withoutProtection,
 } from "../assets/account-checks.ts";
 import { type ConfigIndex, totalsOf } from "../assets/config-index.ts";
 import { KeyedQueue } from "../assets/keyed-queue.ts";
@@ -150,6 +152,10 @@ export class MetaCatalog implements StreamCatalog {
   update(change: StreamChange, onDone: OnChange<string>): void {
     const { account, config } = change;
     this.#inOrder(account.name, config.name, onDone, (done) => {
+      if (this.#endsProtection(change)) {
+        this.#endProtection(change, done);
+        return;
+      }
       const known = this.#find(account.name, config.name);
       const checks: CatalogOperation[] = [];
       if (known !== null && disablesTier(known.config, config)) {
@@ -162,6 +168,57 @@ export class MetaCatalog implements StreamCatalog {
       }
       this.#updateAfter(checks, change, done);
     });
+  }
+
+  #endsProtection({ account, config }: StreamChange): boolean {
+    const former = this.#configOf(account.name, config.name);
+    const scope = former && this.#scopeOf(account.name);
+    return former !== null && scope !== null && withoutProtection(scope, former, config) !== null;
+  }
+
+  /**
+   * Needs no replica, because deletion is the cure for a stream that has none left. The meta leader
+   * decides on that deletion, so its commit is enough.
+   */
+  #endProtection(change: StreamChange, onDone: OnChange<string>): void {
+    const { placement, context } = this.#deps;
+    const [account, stream] = [change.account.name, change.config.name];
+    const known = this.#find(account, stream);
+    if (known === null) {
+      change.account.updateStream(change.config, false, (error, local) => {
+        const info = local && goJson(streamInfoJson(context(), local, { form: "update" }));
+        onDone(resultOf(error, info ?? ""));
+      });
+      return;
+    }
+    const checked = this.#validate(change, known, null);
+    if (!this.#mayPropose) {
+      onDone({ kind: "retry" });
+    } else if (checked.ok) {
+      const { value: config } = checked;
+      this.#afterCommit(placement.describe(known, config), onDone, () =>
+        this.#confirmIfAvailable(account, { ...known, config }, onDone),
+      );
+    } else {
+      onDone(resultOf(checked.refusal, ""));
+    }
+  }
+
+  /** Replies without the stream's state if its leader fails or does not respond in time. */
+  #confirmIfAvailable(account: string, known: DecodedStream, onDone: OnChange<string>): void {
+    const { timers, context } = this.#deps;
+    let isDone = false;
+    const finish = (result: ChangeResult<string> | null): void => {
+      if (!isDone) {
+        isDone = true;
+        timer[Symbol.dispose]();
+        const info =
+          result?.kind === "done" ? result.value : goJson(unavailableStreamJson(context(), known));
+        onDone(resultOf(null, info));
+      }
+    };
+    const timer = timers.after(maxBlockedChangeMillis, () => finish(null));
+    this.#confirm(account, known.config.name, "update", finish);
   }
 
   /** Has the stream's leader make the checks, one after the other. */
@@ -206,10 +263,19 @@ export class MetaCatalog implements StreamCatalog {
     }
   }
 
-  delete(account: string, stream: string, onDone: OnChange<null>): void {
+  delete(account: string, stream: string, onDone: OnChange<null>, check?: DeletionCheck): void {
     const { meta, local } = this.#deps;
     this.#inOrder(account, stream, onDone, (done) => {
       const placed = meta.state?.find(account, stream);
+      const config = this.#configOf(account, stream);
+      const refusal = config && check?.(config);
+      // Only the meta leader is sure to have the current configuration of an assigned stream.
+      if (refusal) {
+        done(
+          placed === undefined || this.#mayPropose ? resultOf(refusal, null) : { kind: "retry" },
+        );
+        return;
+      }
       const succeed = (): void => done(resultOf(null, null));
       if (placed === undefined && local.eraseUnassigned(account, stream, succeed)) {
         return;
@@ -488,6 +554,13 @@ export class MetaCatalog implements StreamCatalog {
   alternates(account: string, stream: string): readonly StreamAlternate[] {
     const { meta, streamsOf } = this.#deps;
     return alternatesOf(meta.state, streamsOf(account), account, stream);
+  }
+
+  /** Includes a stream of this server that the meta group has not assigned. */
+  #configOf(account: string, stream: string): StreamConfig | null {
+    const known =
+      this.#find(account, stream) ?? this.#deps.local.unreplicated(account, stream)?.access;
+    return known?.config ?? null;
   }
 
   #find(account: string, stream: string): DecodedStream | null {

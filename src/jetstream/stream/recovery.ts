@@ -5,6 +5,7 @@ import type { ByteSource } from "../../base/byte-snapshot.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { isProtected } from "../../formats/stream-protection.ts";
 import { collectsSchedules } from "../../protocol/migration-copy.ts";
 import { RecoveryProgress } from "../../storage/recovery-progress.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
@@ -141,9 +142,7 @@ function* findUnfinishedRollups(store: MessageStore, config: StreamConfig): Grad
     }
     bytesLeft -= message.headerLength + message.bodyLength;
     headers.read(message.bytes, message.headerStart, message.headerLength);
-    const rollup = headers.has(natsHeader.streamSource)
-      ? ""
-      : headers.text(natsHeader.rollup).toLowerCase();
+    const rollup = appliedRollup(headers, config);
     if (rollup === "all") {
       purges.push({ kind: "purge", filter: "", below, isFew: false });
       break;
@@ -153,6 +152,14 @@ function* findUnfinishedRollups(store: MessageStore, config: StreamConfig): Grad
     }
   }
   return purges;
+}
+
+/** A protected mirror stores its origin's rollup of all messages without applying it. */
+function appliedRollup(headers: NatsHeaders, { metadata }: StreamConfig): string {
+  const rollup = headers.text(natsHeader.rollup).toLowerCase();
+  const isIgnored =
+    headers.has(natsHeader.streamSource) || (rollup === "all" && isProtected(metadata));
+  return isIgnored ? "" : rollup;
 }
 
 function mayHaveEarlier(store: MessageStore, { subject, sequence }: MessageView): boolean {

@@ -443,6 +443,11 @@ export class Stream implements StreamCore {
     }
   }
 
+  /** Like `update` for a stopped stream, and for metadata on which no part of it depends. */
+  relabel(config: StreamConfig): void {
+    this.#view.config = config;
+  }
+
   /** Applies the server settings after a configuration reload. */
   reconfigure(settings: StreamSettings): void {
     this.settings = settings;

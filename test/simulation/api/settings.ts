@@ -119,6 +119,8 @@ export function streamSettings(scope: Scope): readonly Setting[] {
       { owner: "test", "midge.write_caching": "false" },
       { "midge.reads": "linearizable" },
       { "midge.direct_get.allow_stale": "true" },
+      { "midge.protected": "true" },
+      { "midge.protected": "" },
     ),
   ];
 }

@@ -13,6 +13,8 @@ const deletion: Removal = {
   text: "deleted",
   messages: 1,
 };
+const millis = Date.UTC(2027, 0, 9, 15, 4, 5) + 0.9;
+const at = "at 2027-01-09T15:04:05Z";
 const mallory = { user: "mallory", acc: "A" };
 
 function rig(): { removals: RemovalLog; lines: string[]; endInterval: () => void } {
@@ -30,25 +32,25 @@ test("a flood is summarized, and hides neither another user nor another kind of 
   const { removals, lines, endInterval } = rig();
   const flood = (): void => {
     for (let count = 0; count < 1000; count++) {
-      removals.add(deletion, { ...mallory, id: count });
+      removals.add(deletion, { ...mallory, id: count }, millis + count);
     }
   };
   flood();
-  removals.add(deletion, { user: "bob", acc: "A" });
-  removals.add({ ...deletion, kind: "purge", text: "purged" }, mallory);
+  removals.add(deletion, { user: "bob", acc: "A" }, millis);
+  removals.add({ ...deletion, kind: "purge", text: "purged" }, mallory, millis);
   endInterval();
   flood();
   endInterval();
   endInterval();
-  removals.add(deletion, mallory);
-  const summary = (count: number): string =>
-    `JetStream had ${count} more message deletions in 'A > S' within the last 10 seconds, which removed ${count} messages, by user "mallory", account "A", cid 999`;
+  removals.add(deletion, mallory, millis);
+  const summary = (count: number, seconds: string): string =>
+    `JetStream had ${count} more message deletions in 'A > S' within the last 10 seconds, which removed ${count} messages, by user "mallory", account "A", cid 999, the first at 2027-01-09T15:04:${seconds}Z`;
   expect(lines.slice(maxRemovalLines)).toEqual([
-    'JetStream deleted by user "bob", account "A"',
-    'JetStream purged by user "mallory", account "A"',
-    summary(1000 - maxRemovalLines),
-    summary(1000),
-    'JetStream deleted by user "mallory", account "A"',
+    `JetStream deleted by user "bob", account "A", ${at}`,
+    `JetStream purged by user "mallory", account "A", ${at}`,
+    summary(1000 - maxRemovalLines, "05.02"),
+    summary(1000, "05"),
+    `JetStream deleted by user "mallory", account "A", ${at}`,
   ]);
 });
 
@@ -60,7 +62,7 @@ test("more users than the log tracks, and a stop, lose no request", () => {
     ...Array(maxRemovalLines + 1).fill("last"),
   ];
   for (const user of users) {
-    removals.add(deletion, { user: `${user}` });
+    removals.add(deletion, { user: `${user}` }, millis);
   }
   removals[Symbol.dispose]();
   expect(lines).toHaveLength(users.length);
@@ -69,6 +71,6 @@ test("more users than the log tracks, and a stop, lose no request", () => {
 
 test("names cannot forge a line, and a JWT is not logged", () => {
   const { removals, lines } = rig();
-  removals.add(deletion, { user: 'a"\n[INF] b', name: "ø\u0085", jwt: "eyJ0" });
-  expect(lines).toEqual(['JetStream deleted by user "a\\"\\n[INF] b", name "ø\\x85"']);
+  removals.add(deletion, { user: 'a"\n[INF] b', name: "ø\u0085", jwt: "eyJ0" }, millis);
+  expect(lines).toEqual([`JetStream deleted by user "a\\"\\n[INF] b", name "ø\\x85", ${at}`]);
 });

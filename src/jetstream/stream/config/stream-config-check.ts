@@ -8,6 +8,8 @@ import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { inUtc } from "../../../formats/json-kinds.ts";
 import { invalidValueReason } from "../../../formats/metadata-settings.ts";
+import { isProtected, protectedKey } from "../../../formats/stream-protection.ts";
+import { mqttLogStream, mqttRetainedStream } from "../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../../store/message-store.ts";
 import { cachingRefusal } from "./caching-config.ts";
@@ -106,7 +108,10 @@ function textRefusal({ description, metadata }: OpenConfig): ApiError | null {
     : null;
 }
 
-function settingRefusal({ metadata }: OpenConfig): ApiError | null {
+function settingRefusal({ name, metadata }: OpenConfig): ApiError | null {
+  if (isProtected(metadata) && (name === mqttLogStream || name === mqttRetainedStream)) {
+    return invalid(`metadata ${protectedKey} cannot be set on a stream that MQTT manages itself`);
+  }
   const reason = invalidValueReason("stream", metadata);
   return reason === null ? null : invalid(reason);
 }

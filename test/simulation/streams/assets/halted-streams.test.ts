@@ -79,7 +79,8 @@ class Stage {
   }
 
   async create(name: string): Promise<void> {
-    const config = { name, subjects: [`${name}.*`], ...this.#config };
+    const metadata = { "midge.protected": "true" };
+    const config = { name, subjects: [`${name}.*`], metadata, ...this.#config };
     await this.expectReply(`$JS.API.STREAM.CREATE.${name}`, config, '"config"');
     const consumer = { stream_name: name, config: { durable_name: name, ack_policy: "explicit" } };
     await this.expectReply(`$JS.API.CONSUMER.CREATE.${name}.${name}`, consumer, '"config"');
@@ -110,6 +111,12 @@ class Stage {
   }
 
   async expectDeletion(): Promise<void> {
+    await this.expectReply("$JS.API.STREAM.DELETE.BAD", "", "midge.protected");
+    const update = JSON.stringify({ name: "BAD", metadata: { "midge.protected": "" } });
+    const reply = await this.cluster
+      .client(0)
+      .request("$JS.API.STREAM.UPDATE.BAD", update, "", 5000);
+    expect(reply?.body).toContain('"midge.protected":""');
     await this.expectReply("$JS.API.STREAM.DELETE.BAD", "", '"success":true');
     await untilHealthy(this.cluster);
     mock.restore();

@@ -212,7 +212,9 @@ test("the log names the user who purged or deleted a stream, once", async () => 
   await world.request(3, "$JS.API.STREAM.CREATE.T", { name: "T" });
   await world.request(3, "$JS.API.STREAM.DELETE.T");
   expect(
-    lines.filter((line) => / was /.test(line)).map((line) => line.replace(/ cid \d+,/, "")),
+    lines
+      .filter((line) => / was /.test(line))
+      .map((line) => line.replace(/ cid \d+,|, at .*/g, "")),
   ).toEqual([
     `JetStream stream 'A > S' was purged of 1 message by user "a", account "A", host "10.0.1.1", server "s1"`,
     `JetStream stream 'A > S' was deleted with 0 messages (0 bytes) by user "a", account "A", host "10.0.1.1", server "s2"`,

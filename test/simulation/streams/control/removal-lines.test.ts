@@ -38,6 +38,8 @@ test.each([
   const consumers = [
     { name: "watcher", ack_policy: "none", inactive_threshold: 300e9 },
     { name: "c", durable_name: "c", ack_policy: "explicit" },
+    { name: "c", durable_name: "c", ack_policy: "explicit", filter_subjects: ["T", "U"] },
+    { name: "c", durable_name: "c", ack_policy: "explicit", filter_subjects: ["*"] },
   ];
   await api("STREAM.PURGE.T", { filter: "$KV.T.key" });
   for (const consumer of consumers) {
@@ -63,7 +65,15 @@ test.each([
     });
     expect(atob((message as { hdrs: string }).hdrs)).not.toContain("Nats-Request-Info");
   }
+  const smaller = { ...config, subjects: ["T"], num_replicas: 1 };
+  await api("STREAM.UPDATE.T", { ...smaller, metadata: { "midge.protected": "true" } });
   await api("STREAM.DELETE.T");
+  await api("STREAM.UPDATE.T", { ...smaller, metadata: { "midge.protected": "" } });
+  await world.run(2000);
+  const before = world.host(index).clock.wallMillis();
+  await api("STREAM.DELETE.T");
+  const instant = lines.findLast((line) => line.includes("was deleted"))?.match(/, at (\S+Z)$/);
+  expect(Date.parse(instant?.[1] ?? "")).toBeWithin(before, world.host(index).clock.wallMillis());
   const by = ' by user "a", account "A", host "10.0.1.1"';
   // The leader names only the connection, and the sender's server names its user.
   const sent = lines.filter((line) => line.includes("was sent a rollup"));
@@ -77,12 +87,15 @@ test.each([
       .map((line) => line.replace(/, cid .*/, "").replace(/\(\d+ bytes\)/, "(n bytes)")),
   ).toEqual(
     [
+      `filter ">" of consumer 'A > T > c' was narrowed or removed with 0 unacknowledged and 10 undelivered messages (ack floor 0, delivered up to 0)`,
       "consumer 'A > T > c' was reset to sequence 4 (before: ack floor 0, delivered up to 0, 0 unacknowledged)",
-      "consumer 'A > T > c' was deleted with 0 unacknowledged and 7 undelivered messages",
+      "consumer 'A > T > c' was deleted with 0 unacknowledged and 7 undelivered messages (ack floor 3, delivered up to 3)",
       "message 2 of stream 'A > T' was deleted",
       "stream 'A > T' was limited (max_msgs from unlimited to 5), which has so far removed 4 of 9 messages,",
       "stream 'A > T' was rolled up, which removed 5 messages,",
       "stream 'A > T' was rolled up, which removed 1 message,",
+      `stream 'A > T' was limited (${replicas > 1 ? "num_replicas from 3 to 1, " : ""}subjects without "$KV.T.>")`,
+      "protection of stream 'A > T' was removed",
       "stream 'A > T' was deleted with 1 message (n bytes)",
     ].map((text) => `JetStream ${text}${by}`),
   );

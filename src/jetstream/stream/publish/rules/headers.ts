@@ -2,10 +2,12 @@
 // with such headers is always a run of one, so these rules only reject it or not.
 
 import { goQuote } from "../../../../formats/go-quote.ts";
+import { isProtected } from "../../../../formats/stream-protection.ts";
 import type { Clock } from "../../../../ports/clock.ts";
 import { mqttLateMillis, mqttRetainedStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import { apiLevel } from "../../../engine-settings.ts";
+import { protectedRollup } from "../../../protection.ts";
 import { throwIfAwaited } from "../../../store/message-reads.ts";
 import type { MessageStore } from "../../../store/message-store.ts";
 import { MessageView } from "../../../store/message-view.ts";
@@ -120,6 +122,9 @@ export function rollupRefusal(draft: MessageDraft, config: StreamConfig): ApiErr
   }
   if (requested !== "sub" && requested !== "all") {
     return apiErrors.streamRollupFailed(`rollup value invalid: ${goQuote(requested)}`);
+  }
+  if (requested === "all" && isProtected(config.metadata)) {
+    return draft.isFromOrigin ? null : protectedRollup;
   }
   if (isAllowed) {
     draft.rollup = requested;
