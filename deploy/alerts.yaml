@@ -106,7 +106,7 @@ groups:
           description: Run midge doctor to find the other copy. Restore it, or release it if it is not needed.
 
       - alert: MidgeConsumerStuck
-        expr: sum by (job, server_id) (midge_diagnostics{check=~"consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit"}) > 0
+        expr: sum by (job, server_id) (midge_diagnostics{check=~"consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit|message_too_large"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -184,7 +184,7 @@ groups:
 
       # Covers every other check, except two that are common on healthy servers.
       - alert: MidgeOtherFinding
-        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|server_saturated|reload_failed|retries_block_consumer|replicas_share_host|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|consumer_missed|consumer_near_limit|keys_blocked|key_stuck|key_order_limit|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
+        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|server_saturated|reload_failed|retries_block_consumer|replicas_share_host|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|consumer_missed|consumer_near_limit|keys_blocked|key_stuck|key_order_limit|message_too_large|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

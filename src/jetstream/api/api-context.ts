@@ -234,6 +234,11 @@ export interface ApiConsumer extends ConsumerDescription {
    */
   oldestUnfinished?(): OldestUnfinished | null;
   /**
+   * Describes the message that is too large for the pull requests, or "" if there is none. Absent
+   * unless the consumer runs here.
+   */
+  readonly sizeProblem?: string;
+  /**
    * The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are
    * truncated to that length.
    */

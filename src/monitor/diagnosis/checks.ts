@@ -198,6 +198,12 @@ const table = {
     alert: "MidgeConsumerNearLimit",
     meaning: "A durable consumer whose oldest unfinished message has used 80% of a stream limit.",
   },
+  message_too_large: {
+    account: "asset",
+    alert: "MidgeConsumerStuck",
+    meaning:
+      "A message that blocks a consumer, because it is larger than the `max_bytes` of the pull requests.",
+  },
   dead_letters_waiting: {
     account: "asset",
     alert: "MidgeOtherFinding",

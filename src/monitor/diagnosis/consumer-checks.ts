@@ -65,6 +65,8 @@ export interface ConsumerSample {
   readonly retries?: DelayedRetries | null;
   /** Why dead letters cannot be stored; "" if they can. */
   readonly deadLetterProblem: string;
+  /** Describes a message that is too large for the pull requests. Absent or "" if there is none. */
+  readonly sizeProblem?: string;
   /** Absent or null unless the consumer orders by key. */
   readonly keyOrder?: KeyOrderStatus | null;
   /** The messages missed in the last hour. Absent if the consumer may miss messages. */
@@ -143,6 +145,15 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
       problem: `its dead letters cannot be stored: ${deadLetterProblem}`,
       advice:
         "make sure that a stream captures the dead letter subject and has space; until then, the original messages stay in their stream, even if they have expired; if the disk or a storage limit is full, purge or limit the dead letters' stream, or free other space",
+    };
+  }
+  if (consumer.sizeProblem) {
+    yield {
+      check: "message_too_large",
+      severity: "error",
+      problem: consumer.sizeProblem,
+      advice:
+        "raise max_bytes in its clients or delete the message; set the stream's max_msg_size to reject such messages",
     };
   }
   yield* limitProblemsOf(consumer);

@@ -462,6 +462,7 @@ function consumerSample(
     oldestPending: status.ackPending > 0 ? oldestPendingOf(consumer) : null,
     retries: retriesOf(consumer, status, wallMillis),
     deadLetterProblem: status.deadLetters?.problem ?? "",
+    sizeProblem: consumer.sizeProblem ?? "",
     keyOrder: status.keyOrder ?? null,
   };
 }

@@ -175,6 +175,16 @@ test("a consumer at max_ack_pending is stalled only after ack_wait without progr
   expect(isStalled(61_000, { sinceMillis: 60_000, deliveries: 3 })).toBe(true);
 });
 
+test("a message that is too large for the pull requests is an error", () => {
+  const sizeProblem = "cannot deliver sequence 7";
+  const sample = { name: "C", oldestPending: null, deadLetterProblem: "", sizeProblem };
+  expect([
+    ...checkConsumer({ account: "A", name: "S" }, sample as ConsumerSample, 0),
+  ]).toMatchObject([
+    { check: "message_too_large", severity: "error", problem: sizeProblem, asset: ["A", "S", "C"] },
+  ]);
+});
+
 test.each([
   ["hasMaxDeliver", /set max_deliver/],
   ["hasDeadLetterSubject", /a dead letter subject/],

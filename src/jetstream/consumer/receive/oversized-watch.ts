@@ -13,24 +13,13 @@ const maxQuietMillis = 600_000;
 /** The minimum interval between two warnings, unless they are about different messages. */
 const warningIntervalMillis = 3_600_000;
 
-export interface OversizedMessage {
-  readonly sequence: number;
-  /** The size that counts towards `max_bytes`: subject, reply subject, headers and body. */
-  readonly bytes: number;
-  /** The largest `max_bytes` among the refused requests. */
-  readonly maxBytes: number;
-}
-
-/** Describes the message, for the log and the diagnosis. */
-export function describeOversized({ sequence, bytes, maxBytes }: OversizedMessage): string {
-  return `cannot deliver sequence ${sequence}, so later messages wait: it has ${bytes} bytes, and the max_bytes of its pull requests is at most ${maxBytes}`;
-}
-
 export class OversizedWatch {
   readonly #core: ConsumerCore;
   readonly #timer: OneShotTimer;
   #sequence = 0;
+  /** The size that counts towards `max_bytes`: subject, reply subject, headers and body. */
   #bytes = 0;
+  /** The largest `max_bytes` among the refused requests. */
   #maxBytes = 0;
   /** The consumer sequence at the first refusal. It changes with any delivery. */
   #deliveredConsumer = 0;
@@ -63,11 +52,11 @@ export class OversizedWatch {
     }
   }
 
-  /** The message that blocks the consumer, or null if there is none. */
-  get blocking(): OversizedMessage | null {
+  /** Describes the message that blocks the consumer. "" if there is none. */
+  get problem(): string {
     return this.#isWaiting && this.#core.now >= this.#blocksAt
-      ? { sequence: this.#sequence, bytes: this.#bytes, maxBytes: this.#maxBytes }
-      : null;
+      ? `cannot deliver sequence ${this.#sequence}, so later messages wait: it has ${this.#bytes} bytes, and the max_bytes of its pull requests is at most ${this.#maxBytes}`
+      : "";
   }
 
   stop(): void {
@@ -96,19 +85,19 @@ export class OversizedWatch {
   }
 
   #warnIfBlocking(): void {
-    const { blocking } = this;
+    const { problem } = this;
     const { now } = this.#core;
-    if (blocking === null) {
+    if (problem === "") {
       if (this.#isWaiting) {
         this.#timer.after(minBlockedMillis, () => this.#warnIfBlocking());
       }
     } else if (
-      blocking.sequence !== this.#warnedSequence ||
+      this.#sequence !== this.#warnedSequence ||
       now - this.#warnedMillis >= warningIntervalMillis
     ) {
-      this.#warnedSequence = blocking.sequence;
+      this.#warnedSequence = this.#sequence;
       this.#warnedMillis = now;
-      this.#core.warn(describeOversized(blocking));
+      this.#core.warn(problem);
     }
   }
 }

@@ -8,19 +8,6 @@ const hourNanos = 3600e9;
 const delayedNak = `-NAK {"delay":${hourNanos}}`;
 const deadLetters = { "midge.dead_letter.subject": "dead" };
 
-/** Cuts the power of the leader and starts it again. Returns the next leader. */
-async function failOver(story: ConsumerStory, replicas: number, leader: number): Promise<number> {
-  story.cluster.losePower(leader);
-  if (replicas === 1) {
-    story.start(leader);
-    return story.leader(leader);
-  }
-  const next = await story.leader((leader + 1) % replicas, leader);
-  story.start(leader);
-  await story.cluster.pause(3000);
-  return story.leader(next);
-}
-
 describe.each([1, 3] as const)("with %d replicas", (replicas) => {
   test("ack policy all redelivers a job that is NAKed after the retry of an earlier one", () => {
     const story = new ConsumerStory(replicas);
@@ -31,7 +18,7 @@ describe.each([1, 3] as const)("with %d replicas", (replicas) => {
         const [one, two] = await story.fetch(leader, 2);
         await story.acknowledge(leader, one, "-NAK");
         expect(await story.acknowledge(leader, (await story.fetch(leader))[0])).toBe(true);
-        leader = await failOver(story, replicas, leader);
+        leader = await story.failOver(leader);
         const info = JSON.parse(await story.api(leader, "CONSUMER.INFO.S.C", "", "ack_floor"));
         expect(info.ack_floor.consumer_seq).toBe(round * 4 + 1);
         expect(await story.acknowledge(leader, two, "-NAK")).toBe(true);
@@ -60,14 +47,14 @@ describe.each([1, 3] as const)("with %d replicas", (replicas) => {
         const [last] = await story.fetch(leader);
         // Makes the last delivery durable.
         await story.acknowledge(leader, last, "+WPI");
-        leader = await failOver(story, replicas, leader);
+        leader = await story.failOver(leader);
 
         for (const late of ["-NAK", "-NAK 1ms", delayedNak]) {
           expect(await story.acknowledge(leader, first, late)).toBe(true);
           expect(await story.fetch(leader)).toEqual([]);
         }
         expect(await story.acknowledge(leader, last, delayedNak)).toBe(true);
-        leader = round === 1 ? await failOver(story, replicas, leader) : leader;
+        leader = round === 1 ? await story.failOver(leader) : leader;
         const next = await story.fetch(leader, 1, 5000);
         expect(bodiesOf(next)).toEqual(["good"]);
         await story.acknowledge(leader, next[0]);
@@ -86,7 +73,7 @@ describe.each([1, 3] as const)("with %d replicas", (replicas) => {
       const [one, two] = await story.fetch(leader, 2);
       expect(await story.acknowledge(leader, one, `-NAK {"delay":${delay}}`)).toBe(true);
       expect(await story.acknowledge(leader, two)).toBe(true);
-      leader = await failOver(story, replicas, leader);
+      leader = await story.failOver(leader);
       const info = JSON.parse(await story.api(leader, "CONSUMER.INFO.S.C", "", "ack_floor"));
       expect(info.num_ack_pending).toBe(1);
       expect(bodiesOf(await story.fetch(leader))).toEqual(delay === "1e30" ? [] : ["one"]);
@@ -100,7 +87,7 @@ describe.each([1, 3] as const)("with %d replicas", (replicas) => {
       let leader = await story.create({ max_deliver: 1, ack_wait: hourNanos, metadata });
       await story.publish(leader, "bad", "good");
       await story.acknowledge(leader, (await story.fetch(leader))[0], delayedNak);
-      leader = await failOver(story, replicas, leader);
+      leader = await story.failOver(leader);
       const info = JSON.parse(await story.api(leader, "CONSUMER.INFO.S.C", "", "key_order"));
       expect(info).toMatchObject({ num_ack_pending: 0, key_order: { blocked_keys: 1 } });
       expect(await story.fetch(leader)).toEqual([]);

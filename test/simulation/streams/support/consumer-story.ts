@@ -8,11 +8,11 @@ export const orderedByKey = { metadata: { "midge.order.key": "subject" } } as co
 
 export class ConsumerStory {
   readonly cluster: StreamCluster;
-  readonly #replicas: number;
+  readonly replicas: number;
 
   /** With one replica, the server is standalone. */
   constructor(replicas: 1 | 3, seed = 1) {
-    this.#replicas = replicas;
+    this.replicas = replicas;
     this.cluster = new StreamCluster(seed, replicas === 1 ? [] : [0, 1, 2]);
     if (replicas === 1) {
       this.start(0);
@@ -20,7 +20,7 @@ export class ConsumerStory {
   }
 
   start(at: number): void {
-    this.cluster.start(at, this.#replicas === 1 ? { cluster: null } : {});
+    this.cluster.start(at, this.replicas === 1 ? { cluster: null } : {});
   }
 
   /** Returns the body of the first response that contains `expected`. */
@@ -32,7 +32,7 @@ export class ConsumerStory {
 
   /** Creates the stream and the consumer, and returns the leader. */
   async create(consumer: object, stream: object = {}): Promise<number> {
-    const streamConfig = { name: "S", subjects: ["s.*"], num_replicas: this.#replicas, ...stream };
+    const streamConfig = { name: "S", subjects: ["s.*"], num_replicas: this.replicas, ...stream };
     await this.api(0, "STREAM.CREATE.S", streamConfig, "created");
     const config = { durable_name: "C", ack_policy: "explicit", ...consumer };
     await this.api(0, "CONSUMER.DURABLE.CREATE.S.C", { stream_name: "S", config }, "created");
@@ -45,13 +45,26 @@ export class ConsumerStory {
     for (let tries = 0; tries < 400; tries++) {
       const reply = await client.request("$JS.API.CONSUMER.INFO.S.C", "", "", 50);
       const info = JSON.parse(reply?.body || "{}");
-      const leader = this.#replicas === 1 ? 0 : this.cluster.at(info.cluster?.leader);
+      const leader = this.replicas === 1 ? 0 : this.cluster.at(info.cluster?.leader);
       if (info.config !== undefined && leader !== -1 && leader !== former) {
         return leader;
       }
       await this.cluster.pause(10);
     }
     throw new Error("the consumer has no leader");
+  }
+
+  /** Cuts the power of the leader and starts it again. Returns the next leader. */
+  async failOver(leader: number): Promise<number> {
+    this.cluster.losePower(leader);
+    if (this.replicas === 1) {
+      this.start(leader);
+      return this.leader(leader);
+    }
+    const next = await this.leader((leader + 1) % this.replicas, leader);
+    this.start(leader);
+    await this.cluster.pause(3000);
+    return this.leader(next);
   }
 
   /** Stores one message for each body, all with the same subject. */
