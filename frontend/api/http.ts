@@ -7,6 +7,9 @@ const timeoutMillis = 5000;
 /** Longer than the server waits for the replies to a user's request. */
 const postTimeoutMillis = 20_000;
 
+/** The status of a request whose reply did not arrive. */
+export const noReply = 0;
+
 export class HttpError extends Error {
   readonly status: number;
 
@@ -29,48 +32,51 @@ export function errorMessage(failure: unknown): string {
 
 /** Whether the server or the browser's connection to it failed, or a reply did not arrive. */
 export function isUnanswered(failure: unknown): boolean {
-  return failure instanceof HttpError
-    ? failure.message.endsWith("the request timed out")
-    : failure instanceof TypeError || failure instanceof DOMException;
+  return failure instanceof HttpError && failure.status === noReply;
 }
 
-export async function read<T>(path: string, session = ""): Promise<T> {
-  const response = await fetch(root + path, {
-    headers: { accept: "application/json", ...sessionHeader(session) },
-    signal: AbortSignal.timeout(timeoutMillis),
-  });
-  const text = await response.text();
-  if (response.ok) {
-    return JSON.parse(text) as T;
-  }
-  throw new HttpError(response.status, errorOf(text));
+/** Whether the same request would fail again. The server logs each denied one as a violation. */
+export function isRefused(failure: unknown): boolean {
+  return failure instanceof HttpError && (failure.status === 400 || failure.status === 403);
 }
 
-export async function post<T>(path: string, body: object, session = ""): Promise<T> {
-  const response = await fetch(root + path, {
-    method: "POST",
-    headers: {
-      "content-type": "application/json",
-      ...sessionHeader(session),
-    },
-    body: JSON.stringify(body),
-    signal: AbortSignal.timeout(postTimeoutMillis),
-  });
-  const text = await response.text();
+async function fetchJson<T>(path: string, init: RequestInit, millis: number): Promise<T> {
+  const signal = AbortSignal.timeout(millis);
+  const { response, text } = await fetch(root + path, { ...init, signal })
+    .then(async (received) => ({ response: received, text: await received.text() }))
+    .catch(() => {
+      const reason = signal.aborted ? "did not reply in time" : "cannot be reached";
+      throw new HttpError(noReply, `the server ${reason}`);
+    });
   if (!response.ok) {
-    throw new HttpError(response.status, errorOf(text));
+    throw errorOf(response.status, text);
   }
   return JSON.parse(text) as T;
+}
+
+export function read<T>(path: string, session = ""): Promise<T> {
+  const headers = { accept: "application/json", ...sessionHeader(session) };
+  return fetchJson(path, { headers }, timeoutMillis);
+}
+
+export function post<T>(path: string, body: object, session = ""): Promise<T> {
+  const headers = { "content-type": "application/json", ...sessionHeader(session) };
+  const init = { method: "POST", headers, body: JSON.stringify(body) };
+  return fetchJson(path, init, postTimeoutMillis);
 }
 
 function sessionHeader(session: string): Readonly<Record<string, string>> {
   return session === "" ? {} : { "midge-session": session };
 }
 
-function errorOf(text: string): string {
+function errorOf(status: number, text: string): HttpError {
   try {
-    return String((JSON.parse(text) as { readonly error?: unknown }).error ?? text);
+    const { error = text } = JSON.parse(text) as { readonly error?: unknown };
+    return new HttpError(status, String(error));
   } catch {
-    return text.trim();
+    // A proxy reports in its own format, often HTML, that the server did not reply.
+    return status === 502 || status === 504
+      ? new HttpError(noReply, `a proxy cannot reach the server, status ${status}`)
+      : new HttpError(status, text.trim());
   }
 }

@@ -70,6 +70,8 @@ export interface Connection extends Traffic {
 
 export interface Subscription {
   readonly subject: string;
+  /** The topic filter of an MQTT client. */
+  readonly topic?: string;
   readonly qgroup?: string;
   readonly sid: string;
   readonly msgs: number;

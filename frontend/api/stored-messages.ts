@@ -29,6 +29,8 @@ export interface MessageQuery {
   readonly header?: string;
   readonly text?: string;
   readonly last?: readonly string[];
+  /** Selects the messages with these sequences that are still stored. */
+  readonly sequences?: readonly number[];
   readonly count?: number;
   readonly whole?: boolean;
 }
@@ -65,7 +67,7 @@ export async function readStep(stream: string, query: MessageQuery): Promise<Ste
     bytes: fromBase64(message.data),
   }));
   const count = (query.count ?? 1) - messages.length;
-  if (query.last !== undefined || (count > 0 && !hasReachedLimit)) {
+  if ((query.last ?? query.sequences) !== undefined || (count > 0 && !hasReachedLimit)) {
     return { messages, searched, rest: null };
   }
   if (searched === 0) {

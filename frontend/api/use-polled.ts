@@ -3,6 +3,7 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { readAsViewer, type Session, useSession } from "../session/session.ts";
 import { errorMessage, HttpError } from "./http.ts";
+import { useChanges } from "./use-fetched.ts";
 
 export interface Polled<T> {
   /** Null until the first response, and once the server has said that there is no such thing. */
@@ -13,7 +14,7 @@ export interface Polled<T> {
 
 /**
  * A null path disables polling. The delay starts after each response and grows with its latency, to
- * spare a busy server.
+ * spare a busy server. An action of the user ends the delay.
  */
 export function usePolled<T>(
   path: string | null,
@@ -29,6 +30,8 @@ export function usePolled<T>(
   // A new interval applies to the next delay, and does not repeat the request.
   const delays = useRef({ intervalMillis, maxDelayMillis });
   delays.current = { intervalMillis, maxDelayMillis };
+  const refresh = useRef<(() => void) | null>(null);
+  useChanges(() => refresh.current?.());
   // An ordinary effect would delay the first request until after the next paint.
   useLayoutEffect(() => {
     if (path === null) {
@@ -38,11 +41,14 @@ export function usePolled<T>(
     let timer = 0;
     // After a failure, the previous response stays only if it is for the same path and user.
     let value: T | null = null;
+    let shownStart = 0;
     const load = async (): Promise<void> => {
       const start = performance.now();
       if (!document.hidden) {
         const next = await responseOf<T>(path);
-        if (isActive) {
+        // The response to an earlier request may arrive later.
+        if (isActive && start >= shownStart) {
+          shownStart = start;
           value = next.value ?? (next.isMissing ? null : value);
           setState({ value, error: next.error, viewer: session });
         }
@@ -66,9 +72,11 @@ export function usePolled<T>(
       }
     };
     document.addEventListener("visibilitychange", onShown);
+    refresh.current = onShown;
     void load();
     return () => {
       isActive = false;
+      refresh.current = null;
       window.clearTimeout(timer);
       document.removeEventListener("visibilitychange", onShown);
     };

@@ -4,11 +4,21 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { errorMessage } from "./http.ts";
 import { type MessageQuery, readStep, type Step } from "./stored-messages.ts";
+import { retryMillis } from "./use-fetched.ts";
 
 /** A search pauses after this many messages, until the user continues it. */
 const maxSearchedMessages = 5_000_000;
 
+/** As `before`, this begins a search at the stream's last message. */
+export const streamEnd: number = Number.POSITIVE_INFINITY;
+
 interface Progress extends Step {
+  /** The stream's last sequence when a search from `streamEnd` began. */
+  readonly end?: number;
+  /** The steps that have failed in a row. */
+  readonly failures?: number;
+  /** The delay before a failed step is repeated, or 0 if it is not. */
+  readonly delayMillis?: number;
   readonly isRunning: boolean;
   readonly error: string;
 }
@@ -35,7 +45,11 @@ function shownOf(search: Progress & { earlier: Step["messages"] | null }): Step[
  * A new `query` object starts a new search. If it equals the last one, the earlier messages remain
  * until the search ends, so that those which the user has opened stay open.
  */
-export function useSearch(stream: string, query: MessageQuery): Search {
+export function useSearch(
+  stream: string,
+  query: MessageQuery,
+  readLastSequence: () => Promise<number>,
+): Search {
   const [state, setState] = useState(() => ({
     ...startOf(query),
     query,
@@ -58,27 +72,44 @@ export function useSearch(stream: string, query: MessageQuery): Search {
       return undefined;
     }
     let isActive = true;
-    readStep(stream, rest).then(
-      (step) => {
-        const searched = current.searched + step.searched;
-        const messages = [...current.messages, ...step.messages];
-        const continues = (step.rest?.count ?? 0) > 0 && searched < current.pauseAt;
+    const next = async (): Promise<typeof state> => {
+      const begun = rest.before === streamEnd ? { end: await readLastSequence() } : null;
+      const step = await readStep(stream, begun ? { ...rest, before: begun.end + 1 } : rest);
+      const searched = current.searched + step.searched;
+      const messages = [...current.messages, ...step.messages];
+      const continues = (step.rest?.count ?? 0) > 0 && searched < current.pauseAt;
+      const progress = { messages, searched, rest: step.rest, isRunning: continues };
+      return { ...current, ...begun, ...progress, failures: 0 };
+    };
+    next().then(
+      (progress) => isActive && setState(progress),
+      (failure: unknown) => {
+        const failures = (current.failures ?? 0) + 1;
+        const stop = { failures, delayMillis: retryMillis(failure, failures), isRunning: false };
         if (isActive) {
-          setState({ ...current, messages, searched, rest: step.rest, isRunning: continues });
+          setState({ ...current, ...stop, error: errorMessage(failure) });
         }
       },
-      (failure: unknown) =>
-        isActive && setState({ ...current, isRunning: false, error: errorMessage(failure) }),
     );
     return () => {
       isActive = false;
     };
   }, [stream, query, current.searched, isRunning]);
   const pauseAt = current.searched + maxSearchedMessages;
+  const resume = (): void =>
+    setState({ ...current, isRunning: true, error: "", pauseAt, earlier: null });
+  const { error, delayMillis = 0 } = current;
+  useLayoutEffect(() => {
+    const isRetried = error !== "" && delayMillis > 0;
+    const timer = isRetried
+      ? window.setInterval(() => document.hidden || resume(), delayMillis)
+      : 0;
+    return () => window.clearInterval(timer);
+  }, [query, error]);
   return {
     ...current,
     messages: shownOf(current),
     cancel: () => setState({ ...current, isRunning: false }),
-    resume: () => setState({ ...current, isRunning: true, error: "", pauseAt, earlier: null }),
+    resume,
   };
 }

@@ -4,7 +4,7 @@
 import type { JSX } from "preact";
 import { useMemo, useRef } from "preact/hooks";
 import type { History } from "../api/responses.ts";
-import { count, Panel, rate } from "../ui/format.tsx";
+import { Panel, rate, roundedCount } from "../ui/format.tsx";
 import { Graph } from "../ui/graph.tsx";
 import { Series } from "../ui/series.ts";
 
@@ -32,7 +32,7 @@ export function AssetGraphs({ history }: { readonly history: History }): JSX.Ele
           title="Lag"
           isInteger
           times={series.times}
-          render={count}
+          render={roundedCount}
           lines={levels.map((label) => ({ label, values: series.level(label) }))}
         />
       </div>

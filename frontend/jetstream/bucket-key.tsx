@@ -46,7 +46,11 @@ function Revision(props: KeyProps & { readonly revision: StoredMessage }): JSX.E
       <small>
         revision {seq}, {dateTime(time)}
       </small>
-      {operation === "" ? <Payload bytes={revision.bytes} /> : <p>{operation}</p>}
+      {operation === "" ? (
+        <Payload bytes={revision.bytes} isTruncated={isTruncated} />
+      ) : (
+        <p>{operation}</p>
+      )}
       {isTruncated ? (
         <p class="quiet">
           Only the first {bytes(revision.bytes.length)} of {bytes(size)} are shown.

@@ -2,14 +2,15 @@
 // of subscribing, so its cost does not depend on how fast the bucket changes.
 
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import type { StreamInfo } from "../api/responses.ts";
 import { messagesOf, type StoredMessage } from "../api/stored-messages.ts";
 import { useChanges, useFollowed } from "../api/use-fetched.ts";
 import { store } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { count, ErrorText, Panel } from "../ui/format.tsx";
-import { Pager } from "../ui/table.tsx";
+import { SearchField } from "../ui/search-field.tsx";
+import { emptyText, Pager } from "../ui/table.tsx";
 import { Key } from "./bucket-key.tsx";
 import { keysPerPage, maxSearchedKeys, operationOf, pageOfKeys } from "./bucket-keys.ts";
 import { putEffect } from "./effects.ts";
@@ -95,22 +96,17 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
   const prefix = `$KV.${stream.slice("KV_".length)}.`;
   const isMirror = config["mirror"] !== undefined;
   const total = list.value?.total;
-  useEffect(() => {
-    // Keys that expire or are purged can leave the current page beyond the end of the list.
-    if (total !== undefined && offset > 0 && offset >= total) {
-      move({ offset: Math.max(0, Math.ceil(total / keysPerPage) - 1) * keysPerPage });
-    }
-  }, [total]);
+  const rows = values.value ?? [];
+  const [value, error] = [list.isLoading ? null : list.value, list.error || values.error];
+  const none = search === "" ? "No keys." : "No matching keys.";
   return (
-    <Panel title="Keys" note={list.isLoading ? "loading…" : totalText(total, values.value ?? [])}>
+    <Panel title="Keys" note={list.isLoading ? "loading…" : totalText(total, rows)}>
       <div class="filters">
-        <label>
-          Key contains
-          <input
-            type="search"
-            onChange={(event) => move({ search: event.currentTarget.value.trim(), offset: 0 })}
-          />
-        </label>
+        <SearchField
+          label="Key contains"
+          value={search}
+          onSearch={(text) => move({ search: text, offset: 0 })}
+        />
         {isMirror ? <em>A mirror is read-only.</em> : <PutButton info={info} prefix={prefix} />}
         {!followsKeys && list.value !== null && list.value.keySet !== keySet ? (
           <>
@@ -121,7 +117,7 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
           </>
         ) : null}
       </div>
-      <ErrorText text={list.error || values.error} />
+      <ErrorText text={error} />
       {list.value?.isPartial === true ? (
         <p class="warning">
           Only the first {count(maxSearchedKeys)} keys were searched. Enter a whole key to find any
@@ -129,7 +125,7 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
         </p>
       ) : null}
       <ol class="messages">
-        {(values.value ?? []).map(({ subject, message }) => (
+        {rows.map(({ subject, message }) => (
           <Key
             key={subject}
             config={config}
@@ -141,13 +137,11 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
           />
         ))}
       </ol>
-      {total === 0 && !list.isLoading && list.error === "" ? (
-        <p class="quiet">{search === "" ? "No keys." : "No matching keys."}</p>
-      ) : null}
+      {rows.length === 0 ? <p class="quiet">{emptyText({ value, error }, none, total)}</p> : null}
       <Pager
         offset={offset}
         limit={keysPerPage}
-        total={total ?? 0}
+        total={total}
         onMove={(next) => move({ offset: next })}
       />
     </Panel>

@@ -1,9 +1,10 @@
 // Converts between a stream or consumer configuration and the text of its form fields, and assigns
 // server errors to fields.
 
-import { errorMessage } from "../api/http.ts";
+import { errorMessage, HttpError } from "../api/http.ts";
 import { FieldError } from "../ui/field.tsx";
 import { parseSubjects, subjectList } from "../ui/format.tsx";
+import { type SubjectKind, subjectProblem } from "../ui/subject-input.tsx";
 import { durationText, nanosPerUnit } from "./durations.ts";
 
 export type Config = Record<string, unknown>;
@@ -13,7 +14,15 @@ export interface ConfigField {
   readonly key: string;
   readonly label: string;
   /** A list of strings is a choice between them. */
-  readonly kind: "name" | "text" | "lines" | "list" | "number" | "duration" | readonly string[];
+  readonly kind:
+    | "name"
+    | "text"
+    | "lines"
+    | "subject"
+    | "list"
+    | "number"
+    | "duration"
+    | readonly string[];
   readonly hint?: string;
   /** Matches the server's errors about this field. */
   readonly errors: RegExp;
@@ -80,12 +89,20 @@ function durationOf(key: string, text: string): unknown {
   return parseExact(String(nanos));
 }
 
+function checkedSubject(key: string, subject: string, kind: SubjectKind): string {
+  const problem = subjectProblem(subject, kind);
+  if (problem !== "") {
+    throw new FieldError(key, `"${subject}" is invalid. ${problem}`);
+  }
+  return subject;
+}
+
 function subjectsOf(key: string, text: string): readonly string[] {
   const subjects = parseSubjects(text);
   if (subjects === null) {
     throw new FieldError(key, 'Enter subjects such as orders.>, returns.* or "with,comma".');
   }
-  return subjects;
+  return subjects.map((subject) => checkedSubject(key, subject, "pattern"));
 }
 
 function parseField({ key, kind }: ConfigField, text: string): unknown {
@@ -101,6 +118,8 @@ function parseField({ key, kind }: ConfigField, text: string): unknown {
       return parseExact(String(BigInt(text)));
     case "duration":
       return durationOf(key, text);
+    case "subject":
+      return checkedSubject(key, text, "literal");
     case "list":
       return subjectsOf(key, text);
     default:
@@ -140,12 +159,30 @@ export function configOf(fields: readonly ConfigField[], form: FormData): Config
       throw new FieldError(field.key, "Enter a name.");
     }
     if (text !== "" && isMetadata(field)) {
-      config["metadata"] = { ...(config["metadata"] as Config), [field.key]: text };
+      config["metadata"] = {
+        ...(config["metadata"] as Config),
+        [field.key]: parseField(field, text),
+      };
     } else if (text !== "") {
       config[field.key] = parseField(field, text);
     }
   }
   return config;
+}
+
+/**
+ * Returns a sentence for each setting that the server has stored differently than it was sent. An
+ * empty setting asks for the default.
+ */
+export function adjustments(fields: readonly ConfigField[], sent: Config, stored: Config): string {
+  return fields
+    .map((field) => [field.label, fieldText(field, sent), fieldText(field, stored)])
+    .filter(([, wanted, actual]) => wanted !== "" && wanted !== actual)
+    .map(
+      ([label, wanted, actual]) =>
+        ` The server set "${label}" to ${actual || "its default"} instead of ${wanted}.`,
+    )
+    .join("");
 }
 
 /**
@@ -158,7 +195,7 @@ export function atField(fields: readonly ConfigField[], failure: unknown): unkno
     .map(({ key, errors }) => ({ key, at: text.toLowerCase().search(errors) }))
     .filter(({ at }) => at >= 0)
     .sort((one, other) => one.at - other.at);
-  return first === undefined || text.startsWith("This user may not")
+  return first === undefined || failure instanceof HttpError
     ? failure
     : new FieldError(first.key, text);
 }

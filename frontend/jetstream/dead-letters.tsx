@@ -173,7 +173,12 @@ function List({ stream, state, subject = "" }: DeadLettersProps): JSX.Element {
     <Panel title="Dead letters" note={selected.length === 0 ? "" : `${selected.length} selected`}>
       <ErrorText text={error} />
       {value === null || letters.length === 0 ? (
-        <p class="quiet">{emptyText({ value, error }, "No dead letters.")}</p>
+        <p class="quiet">
+          {emptyText(
+            { value, error },
+            from === 1 ? "No dead letters." : "No further dead letters.",
+          )}
+        </p>
       ) : (
         <Actions {...value.listed} selected={selected} />
       )}

@@ -10,6 +10,7 @@ import { ActionButton } from "../ui/action-button.tsx";
 import { bytes, ErrorText, Name } from "../ui/format.tsx";
 import { MessageView } from "../ui/message-view.tsx";
 import { saveFile } from "../ui/save-file.ts";
+import { SubjectInput } from "../ui/subject-input.tsx";
 import { republishEffect, StreamSettings, storedText } from "./effects.ts";
 import { exported } from "./message-export.tsx";
 
@@ -36,10 +37,7 @@ function RepublishButton({ stream, message: { seq, subject } }: MessageBodyProps
         return ack === null ? "Published." : storedText(ack);
       }}
     >
-      <label>
-        Subject
-        <input name="subject" required defaultValue={subject} />
-      </label>
+      <SubjectInput kind="literal" required defaultValue={subject} />
       <label>
         Wait for
         <select name="target">

@@ -4,28 +4,22 @@
 import type { JSX } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { MessageQuery, StoredMessage } from "../api/stored-messages.ts";
-import { useChanges } from "../api/use-fetched.ts";
-import { type Search, useSearch } from "../api/use-search.ts";
+import type { Search } from "../api/use-search.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import {
-  bytes,
-  count,
-  dateTime,
-  ErrorText,
-  Name,
-  oneSubject,
-  Panel,
-  plural,
-} from "../ui/format.tsx";
+import { bytes, count, dateTime, ErrorText, Name, Panel, plural } from "../ui/format.tsx";
 import { Expandable } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
+import { useTypingPause } from "../ui/search-field.tsx";
+import { SubjectInput } from "../ui/subject-input.tsx";
 import { deleteMessageEffect, StreamSettings } from "./effects.ts";
 import { MessageBody } from "./message-body.tsx";
 import { ExportButton } from "./message-export.tsx";
+import { type StreamState, useMessageList } from "./use-message-list.ts";
 
-const pageSize = 20;
+/** A later time has no form in RFC 3339. */
+const maxTime = "9999-12-30T23:59:59";
 const minuteMillis = 60_000;
 const noFilter = { subject: "", header: "", text: "", from: 0, since: "", until: "" };
 /** By retention. Such a list may be out of date a moment after it was loaded. */
@@ -39,8 +33,7 @@ const emptyTexts: Readonly<Record<string, string>> = {
 interface MessagesProps {
   readonly route: Route;
   readonly stream: string;
-  readonly lastSequence: number;
-  readonly firstSequence: number;
+  readonly state: StreamState;
   /** Messages may be deleted. */
   readonly isEditable: boolean;
 }
@@ -135,6 +128,7 @@ function StartFields({ initial }: { readonly initial: MessageQuery }): JSX.Eleme
               name="at"
               required
               type="datetime-local"
+              max={maxTime}
               defaultValue={localTime(initial.since)}
               step={1}
             />
@@ -145,6 +139,7 @@ function StartFields({ initial }: { readonly initial: MessageQuery }): JSX.Eleme
               name="until"
               defaultValue={localTime(initial.until)}
               type="datetime-local"
+              max={maxTime}
               step={1}
             />
           </label>
@@ -167,26 +162,28 @@ function SearchForm({
       form.current?.scrollIntoView({ block: "center" });
     }
   }, []);
+  const typing = useTypingPause(() => {
+    if (form.current?.matches(":valid")) {
+      onSearch(queryOf(new FormData(form.current)));
+    }
+  });
   return (
     <form
       ref={form}
       class="filters"
+      onInput={typing.restart}
       onSubmit={(event) => {
         event.preventDefault();
+        typing.cancel();
         onSearch(queryOf(new FormData(event.currentTarget)));
       }}
     >
       <StartFields initial={initial} />
-      <label>
-        Subject
-        <input
-          name="subject"
-          defaultValue={initial.subject ?? ""}
-          type="search"
-          placeholder="all, or orders.*.new"
-          {...oneSubject}
-        />
-      </label>
+      <SubjectInput
+        kind="pattern"
+        defaultValue={initial.subject ?? ""}
+        placeholder="all, or orders.*.new"
+      />
       <label>
         Header
         <input
@@ -258,60 +255,48 @@ export function Messages(props: MessagesProps): JSX.Element {
 }
 
 function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): void }): JSX.Element {
-  const { route, stream, firstSequence, lastSequence, isEditable, onSearch } = props;
+  const { route, stream, state, isEditable, onSearch } = props;
   const [initial] = useState(() => filterIn(route));
-  // Messages that arrive later are only announced, so that the list does not move while the user
-  // reads it.
-  const firstPage = (filter: MessageQuery): { query: MessageQuery; newest: number } => {
-    const start =
-      filter.from === undefined && filter.since === undefined ? { before: lastSequence + 1 } : {};
-    return { query: { ...filter, ...start, count: pageSize }, newest: lastSequence };
-  };
-  const [{ query, newest }, setPage] = useState(() => firstPage(initial));
-  const search = useSearch(stream, query);
-  useChanges(() => setPage({ query: { ...query }, newest }));
-  const { rest } = search;
-  const { before, header = "", text = "" } = query;
-  const arrived = lastSequence - newest;
-  // With any other retention, the new messages may have left the stream again.
+  // With any other retention, messages leave the stream as fast as they are processed.
   const isKept = useContext(StreamSettings)?.retention === "limits";
-  const listed = search.messages.filter(({ seq }) => !isKept || seq >= firstSequence);
-  const latest = isKept ? `${count(arrived)} new: show the latest` : "Show the latest";
+  const list = useMessageList({ account: route.names[0] ?? "", stream, state, isKept }, initial);
+  const { search, query, removed, update, next } = list;
+  const { before, header = "", text = "" } = query;
   return (
     <Panel title="Messages">
       <SearchForm
         initial={initial}
         onSearch={(filter) => {
           onSearch(filter);
-          setPage(firstPage(filter));
+          list.start(filter);
         }}
       />
       <ExportButton
         stream={stream}
         filter={filterIn(route)}
-        lastSequence={Math.max(lastSequence, search.messages.at(-1)?.seq ?? 0)}
+        lastSequence={Math.max(state.last_seq, ...search.messages.map(({ seq }) => seq))}
       />
       <ErrorText text={search.error} />
-      {before !== undefined && (arrived > 0 || before <= newest) ? (
-        <button type="button" onClick={() => setPage(firstPage(query))}>
-          {arrived > 0 ? latest : "Back to the latest"}
+      {update === null ? null : (
+        <button type="button" onClick={update.run}>
+          {update.title}
         </button>
-      ) : null}
-      <SearchStatus
-        search={{ ...search, messages: listed }}
-        isScan={header !== "" || text !== ""}
-      />
+      )}
+      <SearchStatus search={search} isScan={header !== "" || text !== ""} />
       <ol class="messages">
-        {listed.map((message) => (
-          <Message key={message.seq} message={message} stream={stream} isEditable={isEditable} />
+        {search.messages.map((message) => (
+          <Message
+            key={message.seq}
+            message={message}
+            stream={stream}
+            isEditable={isEditable}
+            isRemoved={removed.has(message.seq)}
+          />
         ))}
       </ol>
-      {rest === null || rest.count > 0 ? null : (
+      {next === null ? null : (
         <p class="buttons">
-          <button
-            type="button"
-            onClick={() => setPage({ query: { ...rest, count: pageSize }, newest })}
-          >
+          <button type="button" onClick={next}>
             {before === undefined ? "Next" : "Older"}
           </button>
         </p>
@@ -324,9 +309,11 @@ interface MessageProps {
   readonly message: StoredMessage;
   readonly stream: string;
   readonly isEditable: boolean;
+  /** The message has left the stream since it was listed. */
+  readonly isRemoved?: boolean;
 }
 
-export function Message({ message, stream, isEditable }: MessageProps): JSX.Element {
+export function Message({ message, stream, isEditable, isRemoved }: MessageProps): JSX.Element {
   const { seq, subject, time, size } = message;
   const settings = useContext(StreamSettings);
   const summary = (
@@ -334,6 +321,7 @@ export function Message({ message, stream, isEditable }: MessageProps): JSX.Elem
       <b>{seq}</b> <Name text={subject} />
       <small>
         {dateTime(time)}, {bytes(size)}
+        {isRemoved ? ", no longer stored" : ""}
       </small>
       <span class="preview">{preview(message.bytes)}</span>
     </>
@@ -342,7 +330,7 @@ export function Message({ message, stream, isEditable }: MessageProps): JSX.Elem
     <li>
       <Expandable summary={summary}>
         <MessageBody message={message} stream={stream}>
-          {isEditable ? (
+          {isEditable && !isRemoved ? (
             <ActionButton
               title="Delete message"
               {...deleteMessageEffect(settings, seq)}

@@ -22,6 +22,14 @@ export interface ObjectInfo {
   readonly options?: { readonly link?: { readonly bucket: string; readonly name?: string } };
 }
 
+/** The last message of a metadata subject. `seq` is 0 if it has none. */
+interface Version {
+  readonly subject: string;
+  readonly seq: number;
+  /** Null if the object is deleted or has never existed. */
+  readonly object: ObjectInfo | null;
+}
+
 function base64Url(data: Uint8Array | string): string {
   return toBase64(data).replaceAll("+", "-").replaceAll("/", "_");
 }
@@ -62,7 +70,7 @@ export class ObjectStore {
     signal: AbortSignal,
     onProgress: (bytes: number) => void,
   ): Promise<string> {
-    const [previous] = await messagesOf(this.#stream, { last: [this.#metadataSubject(name)] });
+    const [previous, twin] = await this.#versionsOf(name);
     const nuid = Array.from(crypto.getRandomValues(new Uint8Array(11)), (byte) =>
       byte.toString(16).padStart(2, "0"),
     ).join("");
@@ -82,17 +90,48 @@ export class ObjectStore {
     }
     // The chunks are kept if this request fails, because the server may have stored the metadata
     // without replying.
-    await this.#putMetadata(this.#metadataSubject(name), previous?.seq ?? 0, {
+    await this.#putMetadata(previous.subject, previous.seq, {
       name,
       nuid,
       size: file.size,
       chunks: Math.ceil(file.size / chunkBytes),
       digest: `SHA-256=${base64Url(hash.digest())}`,
     });
-    const replaced = previous && objectInfoOf(previous.bytes);
-    return replaced && !replaced.deleted
-      ? this.#freeAfter(`Replaced the object ${name}.`, replaced.nuid)
-      : `Stored the object ${name}.`;
+    if (previous.object === null) {
+      return `Stored the object ${name}.`;
+    }
+    const outcome = await this.#freeAfter(`Replaced the object ${name}.`, previous.object.nuid);
+    return twin?.object
+      ? this.remove(twin.object, twin.subject, twin.seq).then(
+          () => `${outcome} Deleted a second object of that name.`,
+          (failure: unknown) =>
+            `${outcome} A second one of that name remains: ${errorMessage(failure)}`,
+        )
+      : outcome;
+  }
+
+  /**
+   * The name is part of the metadata's subject. nats.js encodes it in Latin-1, and other clients in
+   * UTF-8. The subject of an existing object comes first, so that its readers find the replacement.
+   */
+  async #versionsOf(name: string): Promise<readonly [Version, ...Version[]]> {
+    const usual = this.#metadataSubject(name);
+    const latin1 = Uint8Array.from(name, (character) => character.charCodeAt(0));
+    const subjects = /[^\0-\xff]/.test(name) ? [usual] : [usual, this.#metadataSubject(latin1)];
+    const found = await messagesOf(this.#stream, { last: [...new Set(subjects)] });
+    const versions = found.map(({ subject, seq, bytes }) => {
+      const object = objectInfoOf(bytes);
+      return { subject, seq, object: object?.deleted ? null : object };
+    });
+    const [
+      first = versions.find(({ subject }) => subject === usual) ?? {
+        subject: usual,
+        seq: 0,
+        object: null,
+      },
+      ...others
+    ] = versions.filter(({ object }) => object?.name === name);
+    return [first, ...others];
   }
 
   /** Saves the object as a file. Rejects if its digest does not match. */
@@ -153,7 +192,7 @@ export class ObjectStore {
     return `$O.${bucket}.C.${nuid}`;
   }
 
-  #metadataSubject(name: string): string {
+  #metadataSubject(name: Uint8Array | string): string {
     return `$O.${this.#bucket}.M.${base64Url(name)}`;
   }
 

@@ -2,11 +2,13 @@
 // may be long.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { type SubjectCount, subjectCounts } from "../api/stream-subjects.ts";
 import { useChanges, useFetched } from "../api/use-fetched.ts";
-import { count, ErrorText, Name, oneSubject, Panel } from "../ui/format.tsx";
+import { count, ErrorText, Name, Panel } from "../ui/format.tsx";
 import { linkTo } from "../ui/route.ts";
+import { useTypingPause } from "../ui/search-field.tsx";
+import { SubjectInput } from "../ui/subject-input.tsx";
 import { Pager, Table } from "../ui/table.tsx";
 
 const limit = 20;
@@ -64,20 +66,32 @@ function SubjectList({
 
 export function Subjects(props: SubjectsProps): JSX.Element {
   const [{ filter, round }, setRequest] = useState({ filter: "", round: 0 });
+  const form = useRef<HTMLFormElement>(null);
+  const list = (): void => {
+    typing.cancel();
+    if (form.current?.matches(":valid")) {
+      const text = String(new FormData(form.current).get("matching")).trim();
+      setRequest({ filter: text || ">", round: round + 1 });
+    }
+  };
+  const typing = useTypingPause(list);
   return (
     <Panel title="Subjects">
       <form
+        ref={form}
         class="filters"
+        onInput={typing.restart}
         onSubmit={(event) => {
           event.preventDefault();
-          const text = String(new FormData(event.currentTarget).get("matching")).trim();
-          setRequest({ filter: text || ">", round: round + 1 });
+          list();
         }}
       >
-        <label>
-          Matching
-          <input name="matching" type="search" placeholder="all, or orders.>" {...oneSubject} />
-        </label>
+        <SubjectInput
+          label="Matching"
+          name="matching"
+          kind="pattern"
+          placeholder="all, or orders.>"
+        />
         <button type="submit">List subjects</button>
       </form>
       {round === 0 ? null : <SubjectList key={round} {...props} filter={filter} />}

@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { read } from "../api/http.ts";
 import type { History } from "../api/responses.ts";
-import { bytes, count, rate } from "../ui/format.tsx";
+import { bytes, rate, roundedCount } from "../ui/format.tsx";
 import { Graph } from "../ui/graph.tsx";
 import { Series } from "../ui/series.ts";
 
@@ -78,7 +78,7 @@ export function HistoryGraphs(): JSX.Element {
         title="Connections"
         isInteger
         times={times}
-        render={count}
+        render={roundedCount}
         lines={[{ label: "open", values: series.level("connections") }]}
       />
       <Graph

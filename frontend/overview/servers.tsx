@@ -1,7 +1,7 @@
 // Lists the servers of the cluster, including those that are down. A user of the system account
 // also sees the servers beyond it, such as leaf nodes.
 
-import type { JSX } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 import type { ClusterStatus, ServerRow, ServerStats, Varz } from "../api/responses.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { api, asUser, type Reply, textOf, useSession } from "../session/session.ts";
@@ -9,6 +9,7 @@ import { ActionButton } from "../ui/action-button.tsx";
 import {
   ago,
   bytes,
+  Count,
   count,
   dateTime,
   ErrorText,
@@ -50,7 +51,10 @@ function State({ server }: { readonly server: ServerRow }): JSX.Element {
   );
 }
 
-function statsColumn(title: string, format: (stats: ServerStats) => string): Column<ServerRow> {
+function statsColumn(
+  title: string,
+  format: (stats: ServerStats) => ComponentChildren,
+): Column<ServerRow> {
   return {
     title,
     isNumber: true,
@@ -72,9 +76,13 @@ const columns: readonly Column<ServerRow>[] = [
   { title: "State", render: (server) => <State server={server} /> },
   { title: "Cluster", isOptional: true, render: ({ cluster }) => <Name text={cluster} /> },
   statsColumn("Version", ({ version }) => version),
+];
+
+/** These cover all accounts. */
+const totalColumns: readonly Column<ServerRow>[] = [
   statsColumn("Clients", ({ connections }) => count(connections)),
-  statsColumn("In", (stats) => count(stats.in_msgs)),
-  statsColumn("Out", (stats) => count(stats.out_msgs)),
+  statsColumn("In", (stats) => <Count value={stats.in_msgs} />),
+  statsColumn("Out", (stats) => <Count value={stats.out_msgs} />),
   statsColumn("Stored", ({ stored }) => (stored === undefined ? "–" : bytes(stored))),
   statsColumn("CPU", ({ cpu }) => `${rate(cpu)} %`),
   statsColumn("Memory", ({ mem }) => bytes(mem)),
@@ -104,7 +112,10 @@ export function Servers({ status }: { readonly status: ClusterStatus }): JSX.Ele
         label="Servers"
         rows={rows}
         keyOf={({ name }) => name}
-        columns={hasOneCluster ? columns.filter(({ title }) => title !== "Cluster") : columns}
+        columns={[
+          ...columns.filter(({ title }) => title !== "Cluster" || !hasOneCluster),
+          ...(status.account === "" ? totalColumns : []),
+        ]}
       />
       {isSystem && rows.some(({ stats }) => stats?.stored !== undefined) && rows.length > 1 ? (
         <div class="buttons">

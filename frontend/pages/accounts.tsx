@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import { pathOf } from "../api/http.ts";
 import type { Accounts as AccountsPage } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
-import { bytes, count, ErrorText, Name, Panel } from "../ui/format.tsx";
+import { bytes, Count, count, ErrorText, Name, Panel } from "../ui/format.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
 import { SearchField } from "../ui/search-field.tsx";
 import { emptyText, Pager, Table } from "../ui/table.tsx";
@@ -35,7 +35,7 @@ export function Accounts({ route }: { readonly route: Route }): JSX.Element {
         label="Accounts"
         rows={value?.accounts ?? []}
         keyOf={({ acc }) => acc}
-        empty={emptyText({ value, error }, "No matching accounts.")}
+        empty={emptyText({ value, error }, "No matching accounts.", value?.total)}
         columns={[
           {
             title: "Account",
@@ -52,9 +52,17 @@ export function Accounts({ route }: { readonly route: Route }): JSX.Element {
             isOptional: true,
             render: ({ leafnodes }) => count(leafnodes),
           },
-          { title: "Subs", isNumber: true, render: (one) => count(one.num_subscriptions) },
-          { title: "In", isNumber: true, render: ({ received }) => count(received.msgs) },
-          { title: "Out", isNumber: true, render: ({ sent }) => count(sent.msgs) },
+          {
+            title: "Subs",
+            isNumber: true,
+            render: (one) => <Count value={one.num_subscriptions} />,
+          },
+          {
+            title: "In",
+            isNumber: true,
+            render: ({ received }) => <Count value={received.msgs} />,
+          },
+          { title: "Out", isNumber: true, render: ({ sent }) => <Count value={sent.msgs} /> },
           {
             title: "Bytes in",
             isNumber: true,
@@ -77,7 +85,7 @@ export function Accounts({ route }: { readonly route: Route }): JSX.Element {
       <Pager
         offset={offset}
         limit={limit}
-        total={value?.total ?? 0}
+        total={value?.total}
         onMove={(next) => setQuery(route, { offset: next })}
       />
     </Panel>

@@ -20,19 +20,21 @@ const limit = 50;
 function columnsOf({ prefix }: StreamKind): readonly Column<StreamRow>[] {
   const revisions: Column<StreamRow> = {
     title: "Revisions",
+    sort: "messages",
     isNumber: true,
     render: (row) => numberCell(row.messages),
   };
   return [
-    { title: "Name", render: (row) => <StreamLink row={row} /> },
+    { title: "Name", sort: "name", isAscending: true, render: (row) => <StreamLink row={row} /> },
     { title: "Account", isOptional: true, render: ({ account }) => <Name text={account} /> },
     { title: "Storage", isOptional: true, render: ({ storage }) => storage },
     { title: "Leader", isOptional: true, render: ({ cluster }) => <Leader cluster={cluster} /> },
     { title: "Replicas", isOptional: true, render: (row) => <Replicas cluster={row.cluster} /> },
     ...(prefix === "KV_" ? [revisions] : []),
-    { title: "Size", isNumber: true, render: (row) => numberCell(row.bytes, bytes) },
+    { title: "Size", sort: "bytes", isNumber: true, render: (row) => numberCell(row.bytes, bytes) },
     {
       title: "Last change",
+      sort: "last",
       isNumber: true,
       render: ({ last }) => (last === undefined ? "–" : ago(last)),
     },
@@ -43,8 +45,9 @@ function List({ kind, route }: { readonly kind: StreamKind; readonly route: Rout
   const { prefix, noun } = kind;
   const [search, account] = [route.query.get("search") ?? "", route.query.get("account") ?? ""];
   const [offset, setOffset] = useState(0);
-  useEffect(() => setOffset(0), [search, account]);
-  const path = pathOf("dashboard/streams", { prefix, account, search, offset, limit });
+  const [sort, setSort] = useState("name");
+  useEffect(() => setOffset(0), [search, account, sort]);
+  const path = pathOf("dashboard/streams", { prefix, account, search, sort, offset, limit });
   const { value, error } = usePolled<Streams>(path, 3000);
   const title = prefix === "KV_" ? "Key-value buckets" : "Object stores";
   return (
@@ -58,10 +61,12 @@ function List({ kind, route }: { readonly kind: StreamKind; readonly route: Rout
           columns={columnsOf(kind)}
           rows={value?.streams ?? []}
           keyOf={(row) => `${row.account} ${row.name}`}
-          empty={emptyText({ value, error }, `No matching ${noun}s.`)}
+          sort={sort}
+          onSort={setSort}
+          empty={emptyText({ value, error }, `No matching ${noun}s.`, value?.total)}
         />
       )}
-      <Pager offset={offset} limit={limit} total={value?.total ?? 0} onMove={setOffset} />
+      <Pager offset={offset} limit={limit} total={value?.total} onMove={setOffset} />
     </Panel>
   );
 }

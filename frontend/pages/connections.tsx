@@ -4,13 +4,19 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { pathOf } from "../api/http.ts";
-import type { ConnectionRow, Connections as ConnectionsPage, ServerRow } from "../api/responses.ts";
+import type {
+  ConnectionRow,
+  Connections as ConnectionsPage,
+  ServerRow,
+  Subscription,
+} from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
 import { request, useOnlyAccount, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import {
   ago,
   bytes,
+  Count,
   count,
   duration,
   ErrorText,
@@ -21,6 +27,7 @@ import {
 } from "../ui/format.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
 import { SearchField } from "../ui/search-field.tsx";
+import { typedSubjectProblem } from "../ui/subject-input.tsx";
 import { type Column, emptyText, Pager, Table } from "../ui/table.tsx";
 
 const limit = 50;
@@ -88,8 +95,18 @@ function columnsOf(
       isOptional: true,
       render: (one) => duration(one.rtt),
     },
-    { title: "In", sort: "msgs_from", isNumber: true, render: (one) => count(one.in_msgs) },
-    { title: "Out", sort: "msgs_to", isNumber: true, render: (one) => count(one.out_msgs) },
+    {
+      title: "In",
+      sort: "msgs_from",
+      isNumber: true,
+      render: (one) => <Count value={one.in_msgs} />,
+    },
+    {
+      title: "Out",
+      sort: "msgs_to",
+      isNumber: true,
+      render: (one) => <Count value={one.out_msgs} />,
+    },
     {
       title: "Bytes out",
       sort: "bytes_to",
@@ -102,7 +119,7 @@ function columnsOf(
       sort: "subs",
       isNumber: true,
       isOptional: true,
-      render: (one) => count(one.subscriptions),
+      render: (one) => <Count value={one.subscriptions} />,
     },
     isClosed
       ? { title: "Closed", sort: "stop", isNumber: true, render: (one) => ago(one.stop) }
@@ -165,7 +182,9 @@ function Filters({ route, servers }: ConnectionsProps): JSX.Element {
       )}
       {onlyAccount === "" ? filter("acc", "Account") : null}
       {filter("user", "User")}
-      {(onlyAccount || text("acc")) === "" ? null : filter("subject", "Subscribed to")}
+      {(onlyAccount || text("acc")) === ""
+        ? null
+        : filter("subject", "Subscribed to subject or topic")}
     </div>
   );
 }
@@ -179,6 +198,8 @@ export function Connections({ route, servers }: ConnectionsProps): JSX.Element {
   const offset = Number(text("offset", "0")) || 0;
   const account = useOnlyAccount() || text("acc");
   const subject = account === "" ? "" : text("subject");
+  // A topic may contain spaces and dots anywhere.
+  const subjectWarning = /[/+#]/.test(subject) ? "" : typedSubjectProblem(subject, "pattern");
   const filters = {
     server: text("server"),
     account,
@@ -195,6 +216,7 @@ export function Connections({ route, servers }: ConnectionsProps): JSX.Element {
     <Panel title="Connections" note={value === null ? "" : `${count(total)} ${state}${cut}`}>
       <Filters route={route} servers={servers} />
       <ErrorText text={error} />
+      {subjectWarning === "" ? null : <p class="warning">{subjectWarning}</p>}
       {(value?.missing ?? []).map(({ server, reason }) => (
         <p key={server} class="warning">
           The clients of <Name text={serverName(server)} /> are not listed, because {reason}.
@@ -221,15 +243,61 @@ export function Connections({ route, servers }: ConnectionsProps): JSX.Element {
           value?.missing.length
             ? "No matching clients on the other servers."
             : "No matching clients.",
+          value?.missing.length ? 0 : total,
         )}
       />
       <Pager
         offset={offset}
         limit={limit}
-        total={Math.min(total, maxListed)}
+        total={value === null ? undefined : Math.min(total, maxListed)}
         onMove={(next) => setQuery(route, { offset: next })}
       />
     </Panel>
+  );
+}
+
+/** The topic filter `a/#` also matches `a`, for which it has a second subscription. */
+function joinedByTopic(subscriptions: readonly Subscription[]): readonly Subscription[] {
+  const rows: Subscription[] = [];
+  const bySid = new Map(subscriptions.map((one) => [Number(one.sid), one]));
+  const isParent = (one: Subscription | undefined, sid: number): boolean =>
+    one !== undefined && bySid.get(sid - 1)?.subject === `${one.subject}.>`;
+  for (const [sid, one] of bySid) {
+    const next = bySid.get(sid + 1);
+    if (!isParent(one, sid)) {
+      rows.push({ ...one, msgs: one.msgs + (isParent(next, sid + 1) ? (next?.msgs ?? 0) : 0) });
+    }
+  }
+  return rows;
+}
+
+function Subscriptions({ connection }: { readonly connection: ConnectionRow }): JSX.Element {
+  const { subscriptions_list_detail: listed = [], subscriptions: total } = connection;
+  const isMqtt = connection.type === "mqtt";
+  const names: readonly Column<Subscription>[] = isMqtt
+    ? [{ title: "Topic filter", render: ({ subject, topic = subject }) => <Name text={topic} /> }]
+    : [
+        { title: "Subject", render: ({ subject }) => <Name text={subject} /> },
+        { title: "Queue group", render: ({ qgroup }) => <Name text={qgroup ?? ""} /> },
+      ];
+  return (
+    <>
+      <Table<Subscription>
+        label="Subscriptions"
+        columns={[
+          ...names,
+          { title: "Messages", isNumber: true, render: ({ msgs }) => <Count value={msgs} /> },
+        ]}
+        rows={isMqtt ? joinedByTopic(listed) : listed}
+        keyOf={({ sid }) => sid}
+        empty="No subscriptions."
+      />
+      {total > listed.length ? (
+        <p class="quiet">
+          The first {listed.length} of {count(total)}.
+        </p>
+      ) : null}
+    </>
   );
 }
 
@@ -252,7 +320,6 @@ function Detail({ server, cid, state, onClose }: DetailProps): JSX.Element {
       ? "This connection no longer exists."
       : `Its server sent no details, because ${reason}.`;
   const session = useSession();
-  const subscriptions = one?.subscriptions_list_detail ?? [];
   const closer = useRef<HTMLButtonElement>(null);
   // For keyboard users, the focus moves into the panel, and returns to the previous element when
   // the panel closes.
@@ -292,22 +359,7 @@ function Detail({ server, cid, state, onClose }: DetailProps): JSX.Element {
               }}
             />
           ) : null}
-          <Table
-            label="Subscriptions"
-            columns={[
-              { title: "Subject", render: ({ subject }) => <Name text={subject} /> },
-              { title: "Queue group", render: ({ qgroup }) => <Name text={qgroup ?? ""} /> },
-              { title: "Messages", isNumber: true, render: ({ msgs }) => count(msgs) },
-            ]}
-            rows={subscriptions}
-            keyOf={({ sid }) => sid}
-            empty="No subscriptions."
-          />
-          {one.subscriptions > subscriptions.length ? (
-            <p class="quiet">
-              The first {subscriptions.length} of {count(one.subscriptions)}.
-            </p>
-          ) : null}
+          <Subscriptions connection={one} />
         </>
       )}
     </div>

@@ -5,10 +5,11 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { type LiveMessage, maxKeptMessages, useSubscription } from "../api/use-subscription.ts";
 import { useSession } from "../session/session.ts";
-import { bytes, count, ErrorText, LoginHint, Name, oneSubject, Panel } from "../ui/format.tsx";
+import { bytes, count, ErrorText, LoginHint, Name, Panel } from "../ui/format.tsx";
 import { Expandable, MessageView } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
 import { SendForm } from "../ui/send-form.tsx";
+import { SubjectInput } from "../ui/subject-input.tsx";
 
 function LiveItem({ message }: { readonly message: LiveMessage }): JSX.Element {
   const { number, subject, reply, time, size } = message;
@@ -25,7 +26,7 @@ function LiveItem({ message }: { readonly message: LiveMessage }): JSX.Element {
     <li>
       <Expandable summary={summary}>
         {reply === "" ? null : <Name text={`Reply subject: ${reply}`} />}
-        <MessageView {...message} />
+        <MessageView {...message} isTruncated={size > message.bytes.length} />
         {size > message.bytes.length ? (
           <p class="quiet">Only the first {bytes(message.bytes.length)} are shown.</p>
         ) : null}
@@ -56,10 +57,7 @@ function Watch(): JSX.Element {
           setRequest({ subject: String(new FormData(event.currentTarget).get("subject")).trim() });
         }}
       >
-        <label>
-          Subject
-          <input name="subject" required {...oneSubject} placeholder="orders.>" />
-        </label>
+        <SubjectInput kind="pattern" required placeholder="orders.>" />
         <button type="submit" class="main">
           Subscribe
         </button>

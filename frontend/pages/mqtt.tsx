@@ -3,16 +3,30 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { hasNoResponders } from "../api/plain-errors.ts";
 import { headerOf, messagesOf, type StoredMessage } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { api, request, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { ago, bytes, count, dateTime, ErrorText, LoginHint, Name, Panel } from "../ui/format.tsx";
+import {
+  ago,
+  bytes,
+  Count,
+  count,
+  dateTime,
+  ErrorText,
+  LoginHint,
+  Name,
+  Panel,
+  serverName,
+} from "../ui/format.tsx";
 import { Expandable } from "../ui/message-view.tsx";
 import { Payload, preview } from "../ui/payload.tsx";
+import { SearchField } from "../ui/search-field.tsx";
 import { type Column, CursorPager, emptyText, Pager, Table, useCursor } from "../ui/table.tsx";
 
 const limit = 50;
+const maxFilters = 5;
 const intervalMillis = 5000;
 const retainedStream = "$MQTT_rmsgs";
 
@@ -28,40 +42,50 @@ interface MqttSession {
   readonly dropped_messages: number;
 }
 
+function State({ session }: { readonly session: MqttSession }): JSX.Element {
+  const { connected, server = "", disconnected_at: since } = session;
+  return connected ? (
+    <Name text={`connected to ${serverName(server)}`} />
+  ) : (
+    <>disconnected {since ? ago(since) : ""}</>
+  );
+}
+
+function Filters({ session }: { readonly session: MqttSession }): JSX.Element {
+  const { subscriptions, num_subscriptions: total } = session;
+  return (
+    <>
+      {subscriptions.slice(0, maxFilters).map(({ filter, qos }) => (
+        <div key={filter}>
+          <Name text={`${filter} (QoS ${qos})`} />
+        </div>
+      ))}
+      {total > maxFilters ? `and ${count(total - maxFilters)} more` : null}
+    </>
+  );
+}
+
 const columns: readonly Column<MqttSession>[] = [
-  { title: "Client ID", render: (one) => <Name text={one.client_id} /> },
   {
-    title: "State",
+    title: "Client ID",
     render: (one) => (
-      <Name
-        text={
-          one.connected
-            ? `connected to ${one.server}`
-            : `disconnected ${one.disconnected_at ? ago(one.disconnected_at) : ""}`
-        }
-      />
+      <>
+        <Name text={one.client_id} />
+        <div class="narrow quiet">
+          <State session={one} />
+          <Filters session={one} />
+        </div>
+      </>
     ),
   },
-  {
-    title: "Subscriptions",
-    isOptional: true,
-    render: (one) => (
-      <Name
-        text={
-          one.subscriptions.map(({ filter, qos }) => `${filter} (QoS ${qos})`).join(", ") +
-          (one.num_subscriptions > one.subscriptions.length
-            ? `, … (${count(one.num_subscriptions)} in total)`
-            : "")
-        }
-      />
-    ),
-  },
-  { title: "Queued", isNumber: true, render: (one) => count(one.queued_messages) },
+  { title: "State", isOptional: true, render: (one) => <State session={one} /> },
+  { title: "Subscriptions", isOptional: true, render: (one) => <Filters session={one} /> },
+  { title: "Queued", isNumber: true, render: (one) => <Count value={one.queued_messages} /> },
   {
     title: "Dropped",
     isNumber: true,
     isOptional: true,
-    render: (one) => count(one.dropped_messages),
+    render: (one) => <Count value={one.dropped_messages} />,
   },
   {
     title: "Expires",
@@ -108,31 +132,32 @@ function Sessions(): JSX.Element {
   return (
     <Panel title="Persistent sessions" note={value === null ? "" : count(value.total)}>
       <div class="filters">
-        <label>
-          Client ID begins with
-          <input
-            type="search"
-            value={query.prefix}
-            onInput={(event) => setQuery({ prefix: event.currentTarget.value, offset: 0 })}
-          />
-        </label>
+        <SearchField
+          label="Client ID begins with"
+          value={query.prefix}
+          onSearch={(prefix) => setQuery({ prefix, offset: 0 })}
+        />
       </div>
-      <ErrorText text={error.startsWith("no responders") ? "" : error} />
+      <ErrorText text={hasNoResponders(error) ? "" : error} />
       <Table
         label="Sessions"
         rows={value?.sessions ?? []}
         keyOf={(one) => one.client_id}
         columns={[...columns, actions]}
         empty={
-          error.startsWith("no responders")
+          hasNoResponders(error)
             ? "This account does not use MQTT."
-            : emptyText({ value, error }, "No sessions.")
+            : emptyText(
+                { value, error },
+                query.prefix === "" ? "No sessions." : "No matching sessions.",
+                value?.total,
+              )
         }
       />
       <Pager
         offset={query.offset}
         limit={limit}
-        total={value?.total ?? 0}
+        total={value?.total}
         onMove={(offset) => setQuery({ ...query, offset })}
       />
     </Panel>
@@ -154,7 +179,7 @@ function Retained(): JSX.Element {
     intervalMillis,
   );
   const retained = (value ?? []).filter(isCurrent);
-  const isUnused = /^(?:stream not found|no responders)/.test(error);
+  const isUnused = error === "stream not found" || hasNoResponders(error);
   return (
     <Panel title="Retained messages">
       <ErrorText text={isUnused ? "" : error} />

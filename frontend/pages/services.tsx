@@ -4,6 +4,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { errorMessage } from "../api/http.ts";
+import { hasNoResponders } from "../api/plain-errors.ts";
 import {
   type Endpoint,
   type Services as Found,
@@ -15,7 +16,17 @@ import {
 } from "../api/service-replies.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { exchange, textOf, useSession } from "../session/session.ts";
-import { ago, count, ErrorText, LoginHint, latency, Name, Panel, plural } from "../ui/format.tsx";
+import {
+  ago,
+  Count,
+  count,
+  ErrorText,
+  LoginHint,
+  latency,
+  Name,
+  Panel,
+  plural,
+} from "../ui/format.tsx";
 import { Expandable } from "../ui/message-view.tsx";
 import { SendForm } from "../ui/send-form.tsx";
 import { type Column, Pager, Table } from "../ui/table.tsx";
@@ -38,7 +49,7 @@ async function discover(): Promise<Found & { readonly errors: readonly string[] 
       return answers.map(({ data }) => textOf(data));
     } catch (failure) {
       // A timeout means that the subject has subscribers, but that none of them is a service.
-      if (!/^no responders|timed out$/.test(errorMessage(failure))) {
+      if (!hasNoResponders(errorMessage(failure)) && !errorMessage(failure).endsWith("timed out")) {
         errors.add(errorMessage(failure));
       }
       return [];
@@ -49,7 +60,7 @@ async function discover(): Promise<Found & { readonly errors: readonly string[] 
 
 function totalColumns({ hasStats }: Service): readonly Column<Totals>[] {
   const columns: readonly Column<Totals>[] = [
-    { title: "Requests", isNumber: true, render: ({ requests }) => count(requests) },
+    { title: "Requests", isNumber: true, render: ({ requests }) => <Count value={requests} /> },
     {
       title: "Errors",
       isNumber: true,

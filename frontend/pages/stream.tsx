@@ -226,7 +226,7 @@ function Consumers({ route, info, state }: TabProps): JSX.Element {
         columns={[nameColumn(account, name), ...columns]}
         rows={info.consumers}
         keyOf={(one) => one.name}
-        empty="No consumers."
+        empty={state.consumer_count > 0 ? "Loading…" : "No consumers."}
       />
       <Pager
         offset={offsetIn(route)}
@@ -251,8 +251,8 @@ function contentTabs({ route, info, state }: TabProps): readonly Tab[] {
       <>
         {prefix === "OBJ_" ? null : <DeadLetters stream={config.name} state={state} />}
         <Messages
-          {...props}
-          firstSequence={state.first_seq}
+          stream={config.name}
+          state={state}
           route={route}
           isEditable={config["deny_delete"] !== true}
         />

@@ -9,7 +9,17 @@ import { FirstSteps } from "../jetstream/first-steps.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { CreateButtons, kindOf, ownName, plainStream } from "../jetstream/stream-forms.tsx";
 import { useOnlyAccount } from "../session/session.ts";
-import { ago, bytes, count, ErrorText, Name, Panel, subjectList, visible } from "../ui/format.tsx";
+import {
+  ago,
+  bytes,
+  Count,
+  count,
+  ErrorText,
+  Name,
+  Panel,
+  subjectList,
+  visible,
+} from "../ui/format.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
 import { SearchField } from "../ui/search-field.tsx";
 import { type Column, emptyText, Pager, Table } from "../ui/table.tsx";
@@ -19,8 +29,8 @@ const maxSubjects = 3;
 
 export function numberCell(
   value: number | undefined,
-  format: (value: number) => string = count,
-): string {
+  format: (value: number) => ComponentChildren = (known) => <Count value={known} />,
+): ComponentChildren {
   return value === undefined ? "–" : format(value);
 }
 
@@ -155,13 +165,13 @@ export function Streams({ route }: { readonly route: Route }): JSX.Element {
           keyOf={({ account, name }) => `${account} ${name}`}
           sort={sort}
           onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
-          empty={emptyText({ value, error }, "No matching streams.")}
+          empty={emptyText({ value, error }, "No matching streams.", value?.total)}
         />
       )}
       <Pager
         offset={offset}
         limit={limit}
-        total={value?.total ?? 0}
+        total={value?.total}
         onMove={(next) => setQuery(route, { offset: next })}
       />
     </Panel>

@@ -17,6 +17,14 @@ const methods: readonly (readonly [Method, string])[] = [
   ["none", "Without credentials"],
 ];
 
+/** The server does not tell a client why it rejects a login. Its log does. */
+const rejections: Readonly<Record<Method, string>> = {
+  user: "The user name or the password is wrong, or this user may not connect",
+  token: "The token is wrong or has expired",
+  key: "The server does not know this key, or its JWT has expired or was revoked",
+  none: "This server needs credentials",
+};
+
 type Fields = Readonly<Record<string, string>>;
 
 function fieldsOf(method: Method, form: FormData, nonce: string): Fields {
@@ -116,7 +124,8 @@ export function LoginForm({ isOpen, onDone }: LoginProps): JSX.Element {
       await logIn(user, (nonce) => fieldsOf(method, form, nonce));
       onDone?.();
     } catch (failure) {
-      setError(errorMessage(failure));
+      const text = errorMessage(failure);
+      setError(text === "Authorization Violation" ? `${rejections[method]} (${text}).` : text);
     }
     setBusy(false);
   };

@@ -2,31 +2,32 @@
 // long as the tab, and only this page sends it, so other sites cannot use it.
 
 import { useEffect, useState } from "preact/hooks";
-import { errorMessage, HttpError, post, read } from "../api/http.ts";
+import { HttpError, post, read } from "../api/http.ts";
+import { explained, type Recipient } from "../api/plain-errors.ts";
 
 export interface Session {
-  readonly session: string;
   readonly account: string;
   readonly isSystem: boolean;
   readonly user: string;
 }
 
+type Login = Session & { readonly session: string };
+
 const storageName = "midge-session";
+/** The server of `midge dev` sets this if it needs no credentials. */
+const logsInAutomatically: boolean = "automaticLogin" in document.documentElement.dataset;
+const unauthorized = 401;
 const changed: EventTarget = new EventTarget();
-let current: Session | null = storedSession();
+/** The stored text is "null" after a session has ended, and missing before the first one. */
+const stored: string | null = sessionStorage.getItem(storageName);
+let login = JSON.parse(stored ?? "null") as Login | null;
+/** Outlasts the renewal of an automatic login, so that the pages keep their state. */
+let current: Session | null = login;
+let renewal: Promise<void> | null = null;
 
-function storedSession(): Session | null {
-  const text = sessionStorage.getItem(storageName);
-  return text === null ? null : (JSON.parse(text) as Session);
-}
-
-function storeSession(next: Session | null): void {
-  current = next;
-  if (next === null) {
-    sessionStorage.removeItem(storageName);
-  } else {
-    sessionStorage.setItem(storageName, JSON.stringify(next));
-  }
+function storeSession(next: Login | null, shown: Session | null = next): void {
+  [login, current] = [next, shown];
+  sessionStorage.setItem(storageName, JSON.stringify(next));
   changed.dispatchEvent(new Event("change"));
 }
 
@@ -52,18 +53,37 @@ export function useOnlyAccount(): string {
 
 type Fields = Readonly<Record<string, string>>;
 
+async function newLogin(user: string, fieldsFor: (nonce: string) => Fields): Promise<Login> {
+  const { nonce, ...begun } = await post<{ login: string; nonce: string }>("dashboard/login", {});
+  return { ...(await post<Login>("dashboard/login", { ...begun, ...fieldsFor(nonce) })), user };
+}
+
 /** Logs in. `fieldsFor` receives the nonce for an nkey to sign. Rejects with the server's error. */
 export async function logIn(user: string, fieldsFor: (nonce: string) => Fields): Promise<void> {
-  const { login, nonce } = await post<{ login: string; nonce: string }>("dashboard/login", {});
-  const session = await post<Omit<Session, "user">>("dashboard/login", {
-    login,
-    ...fieldsFor(nonce),
-  });
-  storeSession({ ...session, user });
+  storeSession(await newLogin(user, fieldsFor));
+}
+
+function isUnauthorized(failure: unknown): boolean {
+  return failure instanceof HttpError && failure.status === unauthorized;
+}
+
+/** Replaces a session that has ended, for example in a restart. Rejects if that may work later. */
+async function renew(ended: Login | null): Promise<void> {
+  const next = await newLogin("", () => ({})).catch((failure: unknown) =>
+    isUnauthorized(failure) ? null : Promise.reject(failure),
+  );
+  if (login === ended) {
+    storeSession(next, next?.account === current?.account ? current : next);
+  }
+}
+
+if (logsInAutomatically && stored === null) {
+  // After a failure, the user gets the login form, which shows the reason.
+  renew(null).catch(() => undefined);
 }
 
 export async function logOut(): Promise<void> {
-  const session = current?.session ?? "";
+  const session = login?.session ?? "";
   storeSession(null);
   changed.dispatchEvent(new Event("logout"));
   await post("dashboard/logout", {}, session);
@@ -74,27 +94,41 @@ export function onLogout(listener: () => void): void {
   changed.addEventListener("logout", listener);
 }
 
-/** If the server reports that the session has ended, it is cleared. */
+/** A session that has ended is cleared, or renewed. The server has not executed that call. */
 async function inSession<T>(call: (session: string) => Promise<T>): Promise<T> {
-  const used = current;
+  const [used, viewer] = [login, current];
   try {
     return await call(used?.session ?? "");
   } catch (failure) {
-    if (
-      failure instanceof HttpError &&
-      failure.status === 401 &&
-      used !== null &&
-      used === current
-    ) {
+    if (used === null || !isUnauthorized(failure)) {
+      throw failure;
+    }
+    if (used === login && logsInAutomatically) {
+      renewal ??= renew(used).finally(() => {
+        renewal = null;
+      });
+      await renewal;
+    } else if (used === login) {
       storeSession(null);
     }
-    throw reworded(failure);
+    if (login === null || current !== viewer) {
+      throw failure;
+    }
+    return call(login.session);
   }
 }
 
+const jetStream: Recipient = { kind: "jetstream" };
+
 /** Sends a request as the logged-in user. */
-export function asUser<T>(name: string, body: object): Promise<T> {
-  return inSession((session) => post<T>(`dashboard/${name}`, body, session));
+export function asUser<T>(
+  name: string,
+  body: object,
+  recipient: Recipient = jetStream,
+): Promise<T> {
+  return inSession((session) => post<T>(`dashboard/${name}`, body, session)).catch(
+    (failure: unknown) => Promise.reject(explained(failure, recipient)),
+  );
 }
 
 /**
@@ -103,16 +137,6 @@ export function asUser<T>(name: string, body: object): Promise<T> {
  */
 export function readAsViewer<T>(path: string): Promise<T> {
   return inSession((session) => read<T>(path, session));
-}
-
-/** Rewords the protocol's permissions violation for display. */
-function reworded(failure: unknown): unknown {
-  const [, verb, subject] =
-    /Permissions Violation for (Publish|Subscription) to "(.*)"$/s.exec(errorMessage(failure)) ??
-    [];
-  return verb === undefined
-    ? failure
-    : new Error(`This user may not ${verb === "Publish" ? "publish" : "subscribe"} to ${subject}.`);
 }
 
 export interface Reply {
@@ -150,8 +174,8 @@ export type Headers = readonly string[];
 /** Splits headers that are written one per line. Throws if a line has no name. */
 export function headersOf(text: string): Headers {
   const lines = text.split("\n").filter((line) => line.trim() !== "");
-  if (lines.some((line) => line.indexOf(":") < 1)) {
-    throw new Error("Write each header as Name: value.");
+  if (lines.some((line) => !/^\s*[^\s:]+\s*:/.test(line))) {
+    throw new Error("Write each header as Name: value. A name cannot contain spaces.");
   }
   return lines;
 }
@@ -177,7 +201,13 @@ export function exchange(
   data: Uint8Array | string,
   options: SendOptions,
 ): Promise<Exchange> {
-  return asUser("request", { subject, data: toBase64(data), reply: false, ...options });
+  return asUser(
+    "request",
+    { subject, data: toBase64(data), reply: false, ...options },
+    subject.startsWith("$JS.API.")
+      ? jetStream
+      : { kind: options.ack ? "stream" : "client", subject },
+  );
 }
 
 /** Publishes a message. With the option `reply`, it is a request, and the result is its reply. */
@@ -198,7 +228,7 @@ export async function request<T>(
   const reply = parse(textOf((await send(subject, data, { ...options, reply: true }))?.data ?? ""));
   const { error } = reply as { readonly error?: { readonly description: string } };
   if (error !== undefined) {
-    throw new Error(error.description);
+    throw explained(new Error(error.description), jetStream);
   }
   return reply as T;
 }

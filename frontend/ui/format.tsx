@@ -1,6 +1,7 @@
 // Formats numbers, times and user-supplied text for display.
 
 import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
 
 const whole: Intl.NumberFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short: Intl.NumberFormat = new Intl.NumberFormat("en", {
@@ -11,7 +12,24 @@ const fraction: Intl.NumberFormat = new Intl.NumberFormat("en", { maximumSignifi
 const units: readonly string[] = ["B", "kB", "MB", "GB", "TB", "PB"];
 
 export function count(value: number): string {
-  return Math.abs(value) < 100_000 ? whole.format(value) : short.format(value);
+  return whole.format(value);
+}
+
+export function roundedCount(value: number): string {
+  return Math.abs(value) < 100_000 ? count(value) : short.format(value);
+}
+
+/** Rounds a large count where space is short. A click shows its exact value. */
+export function Count({ value }: { readonly value: number }): ComponentChildren {
+  const [isExact, setExact] = useState(false);
+  const [exact, rounded] = [count(value), roundedCount(value)];
+  return exact === rounded ? (
+    exact
+  ) : (
+    <button type="button" class="count" title={exact} onClick={() => setExact(!isExact)}>
+      {isExact ? exact : rounded}
+    </button>
+  );
 }
 
 export function countOrBound(value: number, isBound = false): string {
@@ -58,7 +76,7 @@ export function rate(value: number): string {
   if (value > 0 && value < 1) {
     return fraction.format(value);
   }
-  return value > 0 && value < 10 ? value.toFixed(1) : count(value);
+  return value > 0 && value < 10 ? value.toFixed(1) : roundedCount(value);
 }
 
 export function bytes(value: number): string {

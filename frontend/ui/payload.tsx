@@ -107,7 +107,7 @@ export function preview(bytes: Uint8Array): string {
 export interface PayloadProps {
   readonly bytes: Uint8Array;
   /** The bytes are only the start of the payload. */
-  readonly isTruncated?: boolean | undefined;
+  readonly isTruncated: boolean;
 }
 
 export function Payload({ bytes, isTruncated }: PayloadProps): JSX.Element {

@@ -7,6 +7,7 @@ import { failureText } from "./action-dialog.tsx";
 import { useDraft } from "./drafts.ts";
 import { ErrorText, latency, Panel } from "./format.tsx";
 import { MessageView } from "./message-view.tsx";
+import { SubjectInput } from "./subject-input.tsx";
 
 interface Outcome {
   readonly status?: string;
@@ -64,14 +65,11 @@ export function SendForm({ subject = "" }: { readonly subject?: string }): JSX.E
           );
         }}
       >
-        <label>
-          Subject
-          <input
-            name="subject"
-            required
-            defaultValue={subject || String(initial?.["subject"] ?? "")}
-          />
-        </label>
+        <SubjectInput
+          kind="literal"
+          required
+          defaultValue={subject || String(initial?.["subject"] ?? "")}
+        />
         {subject.split(".").some((token) => token === "*" || token === ">") ? (
           <em>Replace each wildcard with a value.</em>
         ) : null}
@@ -105,7 +103,7 @@ export function SendForm({ subject = "" }: { readonly subject?: string }): JSX.E
       <p role="status">{reply?.status ? `${status}, status ${reply.status}` : status}</p>
       <ErrorText text={error} />
       {reply === undefined ? null : (
-        <MessageView headers={reply.headers} bytes={fromBase64(reply.data)} />
+        <MessageView headers={reply.headers} bytes={fromBase64(reply.data)} isTruncated={false} />
       )}
     </Panel>
   );

@@ -1,7 +1,7 @@
 // Renders tables that the server sorts, and the controls for paging through them.
 
 import { type ComponentChildren, Fragment, type JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 
 export interface Column<Row> {
   readonly title: string;
@@ -20,6 +20,7 @@ interface TableProps<Row> {
   readonly label: string;
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
+  /** The sort key in effect. A minus sign before it reverses the order. */
   readonly sort?: string;
   keyOf(row: Row): string | number;
   /** Content to show below the row, or null. */
@@ -29,13 +30,18 @@ interface TableProps<Row> {
 }
 
 /**
- * Returns the text for a list without rows, which is not known to be empty before it has loaded.
+ * Returns the text for a list without rows, which is not known to be empty before it has loaded. If
+ * it has a `total`, its pager is returning to the last page.
  */
 export function emptyText(
   { value, error }: { readonly value: unknown; readonly error: string },
   text: string,
+  total = 0,
 ): string {
-  return error !== "" ? "The list could not be loaded." : value === null ? "Loading…" : text;
+  if (error !== "") {
+    return "The list could not be loaded.";
+  }
+  return value === null || total > 0 ? "Loading…" : text;
 }
 
 export function Table<Row>(props: TableProps<Row>): JSX.Element {
@@ -52,10 +58,11 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element {
           <tr>
             {columns.map((column) => {
               const word = column.sort ?? "";
-              const isSorted = word !== "" && word === sort;
-              const [order, arrow] = column.isAscending
-                ? (["ascending", " ▴"] as const)
-                : (["descending", " ▾"] as const);
+              const isSorted = word !== "" && word === sort.replace(/^-/, "");
+              const [order, arrow] =
+                (column.isAscending ?? false) !== sort.startsWith("-")
+                  ? (["ascending", " ▴"] as const)
+                  : (["descending", " ▾"] as const);
               return (
                 <th
                   key={column.title}
@@ -66,7 +73,11 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element {
                   {word === "" || onSort === undefined ? (
                     column.title
                   ) : (
-                    <button type="button" class="sort" onClick={() => onSort(word)}>
+                    <button
+                      type="button"
+                      class="sort"
+                      onClick={() => onSort(word === sort ? `-${word}` : word)}
+                    >
                       {column.title}
                       {isSorted ? arrow : ""}
                     </button>
@@ -107,12 +118,20 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element {
 interface PagerProps {
   readonly offset: number;
   readonly limit: number;
-  readonly total: number;
+  /** Undefined until the list has loaded. */
+  readonly total: number | undefined;
   onMove(offset: number): void;
 }
 
+/** Moves to the last page if the list has become too short for the current one. */
 export function Pager({ offset, limit, total, onMove }: PagerProps): JSX.Element | null {
-  if (total <= limit && offset === 0) {
+  const isPastEnd = total !== undefined && offset > 0 && offset >= total;
+  useLayoutEffect(() => {
+    if (isPastEnd) {
+      onMove(Math.max(0, Math.ceil(total / limit) - 1) * limit);
+    }
+  }, [isPastEnd, offset, total]);
+  if (total === undefined || isPastEnd || (total <= limit && offset === 0)) {
     return null;
   }
   const last = Math.min(total, offset + limit);
@@ -126,7 +145,7 @@ export function Pager({ offset, limit, total, onMove }: PagerProps): JSX.Element
         ← Back
       </button>
       <span>
-        {Math.min(offset + 1, total)}–{last} of {total}
+        {offset + 1}–{last} of {total}
       </span>
       <button type="button" disabled={last >= total} onClick={() => onMove(offset + limit)}>
         Next →

@@ -52,6 +52,8 @@ export interface MessagesQuery {
   readonly before: number;
   /** Return the last message of each of these subjects. */
   readonly lastOf: readonly string[];
+  /** Return those of these messages that are stored. */
+  readonly sequences: readonly number[];
   readonly count: number;
   /** Do not truncate long messages. */
   readonly isWhole: boolean;
@@ -68,6 +70,7 @@ export const defaultQuery: Omit<MessagesQuery, "stream"> = {
   text: "",
   before: 0,
   lastOf: [],
+  sequences: [],
   count: 1,
   isWhole: false,
 };
@@ -114,9 +117,12 @@ export class StoredMessages {
   }
 
   async read(): Promise<Messages> {
-    const { lastOf, before, since, from } = this.#wanted;
+    const { lastOf, sequences, before, since, from } = this.#wanted;
     if (lastOf.length > 0) {
       return this.#getEach(lastOf.map((subject) => ({ last_by_subj: subject })));
+    }
+    if (sequences.length > 0) {
+      return this.#getEach(sequences.map((seq) => ({ seq })));
     }
     const first = since === "" ? { seq: Math.max(1, from) } : { start_time: since };
     const searched =

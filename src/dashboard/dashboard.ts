@@ -14,7 +14,6 @@ import type { Host } from "../ports/host.ts";
 import type { HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
 import { accountCountBody } from "../system/account-counts.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
-import { withAutomaticLogin } from "./automatic-login.ts";
 import { ClusterPages } from "./cluster/cluster-pages.ts";
 import type { ClusterQueries } from "./cluster/cluster-queries.ts";
 import { connzOptionsOf } from "./cluster/connection-reports.ts";
@@ -76,7 +75,9 @@ export class Dashboard implements Disposable {
     this.#view = view;
     this.#root = basePath === "" ? "/" : basePath;
     const rootPath = `${relativeRootPath(basePath)}/`;
-    const page = logsInAutomatically ? withAutomaticLogin(builtPage) : builtPage;
+    const page = logsInAutomatically
+      ? builtPage.replace("<html", "<html data-automatic-login")
+      : builtPage;
     this.#page = new DashboardPage(page, rootPath, host.crypto, host.compression);
     this.#history = new History(view, host.clock, host.timers);
     this.#cluster = new ClusterPages(view, queries, host.timers);
@@ -122,7 +123,7 @@ export class Dashboard implements Disposable {
       subject: query.get("subject") ?? "",
       search: query.get("search") ?? "",
       isClosed: query.get("state") === "closed",
-      sort: query.get("sort") ?? "",
+      ...sortOf(query),
       cid: numberOf(query, "cid", 0),
     };
     const error = connzRefusal(connzOptionsOf(new Fields(filter)));
@@ -138,7 +139,7 @@ export class Dashboard implements Disposable {
         account: onlyAccountOf(user) || (query.get("account") ?? ""),
         prefix: query.get("prefix") ?? "",
         search: query.get("search") ?? "",
-        sort: query.get("sort") ?? "",
+        ...sortOf(query),
         ...windowOf(query),
       }),
     );
@@ -201,6 +202,12 @@ function loginPolicyOf(view: ServerView, isPortGuarded: boolean): LoginPolicy {
 function numberOf(query: URLSearchParams, name: string, otherwise: number): number {
   const number = Number(query.get(name) ?? otherwise);
   return Number.isFinite(number) && number >= 0 ? Math.floor(number) : otherwise;
+}
+
+/** A minus sign before the sort key reverses its order. */
+function sortOf(query: URLSearchParams): { readonly sort: string; readonly isReversed: boolean } {
+  const sort = query.get("sort") ?? "";
+  return { sort: sort.replace(/^-/, ""), isReversed: sort.startsWith("-") };
 }
 
 function windowOf(query: URLSearchParams): { readonly offset: number; readonly limit: number } {

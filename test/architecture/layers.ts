@@ -241,6 +241,7 @@ export const layers: readonly Layer[] = [
       "client",
       "broker",
       "jetstream",
+      "mqtt",
       "system",
       "monitor",
     ],

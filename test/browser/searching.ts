@@ -111,10 +111,10 @@ async function checkBound(page: Page): Promise<void> {
   {
     await using _ = await prolongSearches(page, 1_000_000);
     await search(page, { text: "absent" });
-    await page.getByText(/Stopped: 5M messages searched/).waitFor();
+    await page.getByText(/Stopped: 5,000,000 messages searched/).waitFor();
   }
   await page.getByRole("button", { name: "Continue search" }).click();
-  await page.getByText(/^5\.12?M messages searched, 0 found/).waitFor({ timeout: waitMillis });
+  await page.getByText(/^5,120,000 messages searched, 0 found/).waitFor({ timeout: waitMillis });
 }
 
 async function checkLargeBucket(checks: BrowserChecks, page: Page): Promise<void> {

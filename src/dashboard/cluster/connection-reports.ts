@@ -14,6 +14,7 @@ import {
   subscriptionBody,
 } from "../../monitor/pages/connz.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
+import { filterOf, interestOf, patternsOf } from "../../mqtt/message/topics.ts";
 import { collide } from "../../subjects/overlap.ts";
 
 /** The list of connections can be paged this far. Filters and sort orders reach the others. */
@@ -25,11 +26,13 @@ const mergeBatchSize = 100;
 export interface ConnectionFilter {
   readonly account: string;
   readonly user: string;
+  /** An MQTT client also matches this as a topic filter. */
   readonly subject: string;
   /** A part of the name, the address or the MQTT client ID, in any case. */
   readonly search: string;
   readonly isClosed: boolean;
   readonly sort: string;
+  readonly isReversed?: boolean;
   /** If this is not 0, only this connection is listed, with its subscriptions. */
   readonly cid: number;
 }
@@ -54,7 +57,9 @@ export function connzOptionsOf(query: Fields): ConnzOptions {
   };
 }
 
-/** Adds the filters that /connz lacks: the search, and the subject for closed connections. */
+/**
+ * Adds the filters that /connz lacks: the search, topics, and the subject for closed connections.
+ */
 function eachMatch(
   view: ServerView,
   query: Fields,
@@ -63,17 +68,24 @@ function eachMatch(
 ): Gradual<void> {
   const options = connzOptionsOf(query);
   const search = query.string("search", "").toLowerCase();
-  const subject = options.filterSubject;
+  const { filterSubject: subject } = options;
+  const subjects = [subject];
+  const topic = interestOf(subject);
+  const mqttSubjects = topic === null ? subjects : [subject, ...patternsOf(topic.subject)];
+  const isSubscribed = (connection: Listed): boolean => {
+    const wanted = connection.type === "mqtt" ? mqttSubjects : subjects;
+    return Iterator.from(view.subjectsOf(connection)).some((own) =>
+      wanted.some((one) => collide(one, own)),
+    );
+  };
   return eachConnection(
     view,
-    options,
+    { ...options, filterSubject: "" },
     (connection) => {
-      const hadSubscription =
-        subject === "" ||
-        subject === ">" ||
-        !("subscriptionList" in connection) ||
-        connection.subscriptionList.some((one) => collide(subject, one.subject));
-      if (hadSubscription && (search === "" || isFound(connection, search))) {
+      if (
+        (search === "" || isFound(connection, search)) &&
+        (subject === "" || subject === ">" || isSubscribed(connection))
+      ) {
         visit(connection);
       }
     },
@@ -91,9 +103,10 @@ function isFound({ name, mqttClient, address, port }: Listed, search: string): b
 
 function firstEntries<Item extends Entry | ServerEntry>(
   sort: string,
+  isReversed: boolean,
   count: number,
 ): FirstInOrder<Item> {
-  const { direction } = orderOf(sort, 0n);
+  const direction = orderOf(sort, 0n).direction * (isReversed ? -1 : 1);
   return new FirstInOrder(
     (one, other) =>
       one[0] === other[0] ? one[1] - other[1] : direction * (one[0] < other[0] ? -1 : 1),
@@ -105,7 +118,12 @@ function firstEntries<Item extends Entry | ServerEntry>(
 export function* connectionIndex(view: ServerView, query: Fields): Gradual<object> {
   const options = connzOptionsOf(query);
   const { key } = orderOf(options.sort, view.nowNanos());
-  const first = firstEntries<Entry>(options.sort, Math.max(0, query.integer("count", 0)));
+  const isReversed = query.boolean("isReversed", false);
+  const first = firstEntries<Entry>(
+    options.sort,
+    isReversed,
+    Math.max(0, query.integer("count", 0)),
+  );
   let total = 0;
   yield* eachMatch(view, query, (connection) => {
     const value = key(connection);
@@ -123,8 +141,9 @@ export function* mergedConnections(
   indexes: ReadonlyMap<string, JsonObject>,
   sort: string,
   count: number,
+  isReversed = false,
 ): Gradual<readonly ServerEntry[]> {
-  const first = firstEntries<ServerEntry>(sort, count);
+  const first = firstEntries<ServerEntry>(sort, isReversed, count);
   for (const server of [...indexes.keys()].sort()) {
     const entries = new Fields(indexes.get(server) ?? {}).array("entries");
     yield* forEachInBatches(entries, mergeBatchSize, (entry) => {
@@ -165,6 +184,9 @@ export function* connectionRows(view: ServerView, query: Fields): Gradual<object
 function firstSubscriptions(view: ServerView, connection: Listed): readonly object[] {
   return Iterator.from(view.subscriptionsOf(connection))
     .take(maxListedSubscriptions)
-    .map((subscription) => subscriptionBody(subscription, "", connection.id))
+    .map((subscription) => ({
+      ...subscriptionBody(subscription, "", connection.id),
+      topic: connection.type === "mqtt" ? filterOf(subscription) : undefined,
+    }))
     .toArray();
 }

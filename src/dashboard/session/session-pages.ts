@@ -181,11 +181,11 @@ export class SessionPages implements Disposable {
       return [name.trim(), value.join(":").trim()] as const;
     });
     const payload = bytesOf(fields.string("data", ""));
-    if (fields.problem !== null || payload === null || !protocolWord.test(subject)) {
-      return refusal(
-        badRequest,
-        fields.problem ?? "a request requires a subject and base64-encoded data",
-      );
+    if (fields.problem !== null || payload === null) {
+      return refusal(badRequest, fields.problem ?? "the data must be in base64");
+    }
+    if (!protocolWord.test(subject)) {
+      return refusal(badRequest, "a subject cannot be empty, or have spaces or control characters");
     }
     if (!entries.every(([name]) => protocolWord.test(name))) {
       return refusal(badRequest, "invalid header name");
@@ -279,6 +279,7 @@ export class SessionPages implements Disposable {
       text: fields.string("text", ""),
       before: fields.integer("before", 0),
       lastOf: fields.strings("last"),
+      sequences: fields.array("sequences").filter((one) => typeof one === "number"),
       count: fields.integer("count", 1),
       isWhole: fields.boolean("whole", false),
     };

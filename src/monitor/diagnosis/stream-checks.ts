@@ -128,7 +128,7 @@ export function withoutQuorum(
   return {
     ...leaderless(stream),
     problem: `it has no quorum and cannot accept messages: ${which} down`,
-    advice: `bring ${down.join(" or ")} back into service, as advised for that server`,
+    advice: `bring ${down.join(" or ")} back into service`,
   };
 }
 
@@ -200,7 +200,7 @@ function followerFinding(stream: StreamName, follower: FollowerSample): Finding 
     severity: "warning",
     problem: `its replica on ${server} is ${isDown ? "unreachable" : `${plural(lag, "entry", "entries")} behind`}`,
     advice: isDown
-      ? "follow the advice for that server or its network, or move the replica to another server"
+      ? "start that server or repair its network, or move the replica to another server"
       : "the replica catches up automatically; if the lag grows, check that server's disk and network",
   };
 }

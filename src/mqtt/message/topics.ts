@@ -103,10 +103,12 @@ export function topicOfSubject(subject: string): string | null {
   return topics.of(subject);
 }
 
+function unescaped(subject: string): string {
+  return subject.replace(/\/(?:\/|20|2A|3E)?|\./g, (found) => escapes[found] ?? "/");
+}
+
 function convertSubject(subject: string): string | null {
-  const topic = unusualSubject.test(subject)
-    ? subject.replace(/\/(?:\/|20|2A|3E)?|\./g, (found) => escapes[found] ?? "/")
-    : subject.replaceAll(".", "/");
+  const topic = unusualSubject.test(subject) ? unescaped(subject) : subject.replaceAll(".", "/");
   return topic !== "" && isValidString(topic) && !wildcard.test(topic) && !hasUnprintable(topic)
     ? topic
     : null;
@@ -145,6 +147,22 @@ const wildcardTokens: ReadonlyMap<string, string> = new Map([
   ["+", "*"],
   ["#", ">"],
 ]);
+
+/**
+ * Reverses `interestOf`. Both patterns of a shared subscription return its filter, which is part of
+ * the queue group's name.
+ */
+export function filterOf({ subject, queue }: Interest): string {
+  const end = Math.max(queue.lastIndexOf(`:${subject}`), 0);
+  const levels = (queue === "" ? subject : queue.slice(end + 1))
+    .split(".")
+    .map(
+      (token) =>
+        wildcardTokens.keys().find((one) => wildcardTokens.get(one) === token) ?? unescaped(token),
+    );
+  const share = queue === "" ? "" : `${sharePrefix}${unescaped(queue.slice(0, end))}/`;
+  return share + levels.join("/");
+}
 
 /**
  * Returns the NATS patterns of a filter's subject. There are two for `a/#`, which also matches `a`.
