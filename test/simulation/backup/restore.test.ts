@@ -2,8 +2,9 @@
 // the first change, and the wait for the replicas.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { restoreGapsKey } from "../../../src/protocol/restore-extension.ts";
 import { commandResult } from "../../support/run-command.ts";
-import { fill, loseAll, tier } from "../tier/tier-operator.ts";
+import { fill, findings, loseAll, monitorPort, tier } from "../tier/tier-operator.ts";
 import { numbers, TierWorld } from "../tier/tier-world.ts";
 import { BackupWorld, directory, jsonIn, spare } from "./backup-world.ts";
 
@@ -17,6 +18,15 @@ async function putMany(world: BackupWorld, subject: string, count: number): Prom
 
 async function namesOn(world: BackupWorld, at: number): Promise<readonly string[]> {
   return (await world.api("STREAM.NAMES", "", at)).streams ?? [];
+}
+
+async function mirrorFindings(world: BackupWorld): Promise<readonly string[]> {
+  const { leader } = (await world.api("STREAM.INFO.M")).cluster ?? {};
+  return await findings(
+    world,
+    world.replicas === 1 ? 0 : world.cluster.at(leader),
+    "stream_origin",
+  );
 }
 
 describe.each([1, 3])("a replaced stream (R%d)", (replicas) => {
@@ -47,6 +57,60 @@ describe.each([1, 3])("a replaced stream (R%d)", (replicas) => {
       const { streams } = jsonIn(await world.done(`restore EMPTY --at ${time} --json`));
       expect(streams).toMatchObject([{ gap: { first: 1, last: 3 } }]);
       expect(await world.put("empty.a", "new")).toBe(4);
+    }));
+
+  test("gets no undone value from its mirror, and the doctor names the mirror", () =>
+    BackupWorld.play(replicas, 1, async (world) => {
+      const { cluster } = world;
+      const metadata = { "midge.direct_get.allow_stale": "true" };
+      const settings = { max_msgs_per_subject: 1, allow_direct: true, metadata };
+      // A replica of the origin would be preferred on every server.
+      await world.addStream("S", { ...settings, num_replicas: 1 });
+      await world.addStream("M", { ...settings, mirror: { name: "S" }, mirror_direct: true });
+      /** The streams that respond to gets for S, and their values. */
+      const responses = async (): Promise<readonly string[]> => {
+        await cluster.pause(8000);
+        const found = new Set<string>();
+        for (const at of numbers(1, 30)) {
+          const reply = await cluster.client(at % replicas).request("$JS.API.DIRECT.GET.S.s.a");
+          found.add(`${/Nats-Stream: (\w+)/.exec(reply?.headers ?? "")?.[1]} ${reply?.body}`);
+        }
+        return [...found].sort();
+      };
+      const restart = async (): Promise<void> => {
+        for (const at of numbers(0, replicas - 1)) {
+          await cluster.stop(at);
+          cluster.start(at, { http: { host: "0.0.0.0", port: monitorPort } });
+          await cluster.pause(4000);
+        }
+      };
+      await restart();
+      await world.put("s.b", "kept");
+      for (const round of numbers(1, 2)) {
+        await world.put("s.a", "good");
+        const { time } = await world.create();
+        await world.put("s.a", "bad");
+        expect(await responses()).toEqual(["M bad", "S bad"]);
+        expect(await mirrorFindings(world)).toEqual([]);
+        await world.create();
+        await world.api("STREAM.DELETE.S");
+        await world.done(`restore S --at ${time}`);
+        await world.api("STREAM.UPDATE.S", { name: "S", subjects: ["s.*"], ...settings });
+        const sequence = await world.put("s.c", "new");
+        if (round === 2) {
+          await cluster.pause(8000);
+          await restart();
+        }
+        expect(await responses()).toEqual(["S good"]);
+        expect((await world.messages("M")).at(-1)?.seq).toBe(sequence);
+        expect(await mirrorFindings(world)).toEqual([
+          "warning stream_origin: the mirror has 1 message that a restore of its origin stream S has undone, so it serves no direct gets for the origin",
+        ]);
+      }
+      const { config } = await world.api("STREAM.INFO.S");
+      expect(config.metadata[restoreGapsKey]).toBe("3-3 6-6");
+      const copy = await world.api("STREAM.CREATE.T", { ...config, name: "T", subjects: ["t"] });
+      expect(copy.config.metadata).not.toContainKey(restoreGapsKey);
     }));
 });
 

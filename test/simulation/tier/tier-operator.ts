@@ -7,7 +7,7 @@ import type { HttpClient } from "../../../src/ports/http-client.ts";
 import { commandResult } from "../../support/run-command.ts";
 import type { TierWorld } from "./tier-world.ts";
 
-const monitorPort = 8222;
+export const monitorPort = 8222;
 
 /** Runs the command against a server, and returns its exit code and output. */
 export async function tier({ cluster }: TierWorld, words: string, at = 0): Promise<string> {
@@ -64,7 +64,11 @@ export async function loseAll(world: TierWorld, jetStream: object = {}): Promise
 }
 
 /** Returns the body of a monitoring endpoint. */
-export function monitored({ cluster }: TierWorld, path: string, at = 0): Promise<string> {
+export function monitored(
+  { cluster }: Pick<TierWorld, "cluster">,
+  path: string,
+  at = 0,
+): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   const { network } = cluster.simulation.machine("10.0.9.8").begin();
   let text = "";
@@ -84,11 +88,15 @@ export function monitored({ cluster }: TierWorld, path: string, at = 0): Promise
   return promise;
 }
 
-/** The errors and warnings of the doctor command about tiered storage. */
-export async function findings(world: TierWorld, at = 0): Promise<readonly string[]> {
+/** The errors and warnings of the doctor command whose check begins with the prefix. */
+export async function findings(
+  world: Pick<TierWorld, "cluster">,
+  at = 0,
+  prefix = "tier_",
+): Promise<readonly string[]> {
   const get = async (path: string) => ({ status: 200, body: await monitored(world, path, at) });
   const all = await Array.fromAsync(examineServer({ get } as unknown as HttpClient, "", 0));
   return (all as Finding[])
-    .filter(({ check }) => check?.startsWith("tier_"))
+    .filter(({ check }) => check?.startsWith(prefix))
     .map(({ severity, check, problem }) => `${severity} ${check}: ${problem}`);
 }
