@@ -1,34 +1,47 @@
 // Returns a key-value bucket to the values of a point. It writes new revisions, so watchers receive
-// them, and each write expects the revision that was compared, so a concurrent update is not lost.
+// them. It deletes the added keys first, so that a flooded bucket has space for the values.
 
-import { Semaphore } from "../base/semaphore.ts";
 import { textOfBytes } from "../base/text.ts";
-import { apiErrorCode, requestApi } from "../client/api-request.ts";
+import { eachConcurrently, maxConcurrentRequests } from "../client/concurrency.ts";
 import type { ArchiveEntry } from "../formats/archive-reader.ts";
-import { headerBlock, headerEntries } from "../protocol/headers.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import { matches } from "../subjects/overlap.ts";
+import { isValidSubject } from "../subjects/subject.ts";
 import type { BackupApi } from "./backup-api.ts";
 import { backupError } from "./backup-deps.ts";
 import { type BackupDirectory, type Point, timeText } from "./backup-directory.ts";
+import { KeyQueue, KeyTable, keyState } from "./key-table.ts";
+import { hashOfValue, type KeyValue, valueIn } from "./key-values.ts";
+import { isFull, KeyWriter } from "./key-writer.ts";
 import { readLiveSet } from "./live-sets.ts";
 import type { SavedStream } from "./manifest.ts";
 import { liveMessages } from "./message-blocks.ts";
 import { absenceText, earlierPointAdvice } from "./point-choice.ts";
 import { downloadSnapshot } from "./snapshot-download.ts";
 
-const maxConcurrentWrites = 16;
-/** The deletions are sent in batches of this many keys. */
-const maxDeletedKeys = 1024;
-const timeoutMillis = 10_000;
-const defaultApiPrefix = "$JS.API";
-/** A clustered nats-server reports this while another write to the key is in flight. */
-const wrongLastSequenceInFlight = 10_164;
-const noBytes: Uint8Array = new Uint8Array(0);
+/** The deletions are prepared in batches of this many keys. */
+const maxBatchKeys = 1024;
 
-type Headers = readonly (readonly [string, string])[];
+interface Pass {
+  readonly maxRunning: number;
+  readonly mayPurge: boolean;
+}
+
+/**
+ * A write that finds the bucket full is repeated in the next pass. The other writes of the first
+ * pass may free space without a purge, and in the last pass no other write takes the freed space.
+ */
+const passes: readonly Pass[] = [
+  { maxRunning: maxConcurrentRequests, mayPurge: false },
+  { maxRunning: maxConcurrentRequests, mayPurge: true },
+  { maxRunning: 1, mayPurge: true },
+];
 
 export interface RollbackRequest {
   readonly point: Point;
   readonly bucket: string;
+  /** A pattern that selects the keys, or null for all. */
+  readonly keyFilter: string | null;
   readonly isDryRun: boolean;
   readonly onKey: (outcome: KeyOutcome) => void;
 }
@@ -40,57 +53,214 @@ export interface KeyOutcome {
   readonly error: string | null;
 }
 
-/** The last message of a key. */
-interface Revision {
-  readonly sequence: number;
-  /** Of the payload. Null if the key is deleted. */
-  readonly hash: bigint | null;
+interface KeyChange {
+  readonly row: number;
+  readonly subject: string;
+  /** Null deletes the key. */
+  readonly value: KeyValue | null;
 }
 
+export const isKeyFilter: (text: string) => boolean = isValidSubject;
+
 /** Returns the number of keys that already have their earlier value. Rejects with ServerError. */
-export async function rollBackBucket(
+export function rollBackBucket(
   directory: BackupDirectory,
   api: BackupApi,
   request: RollbackRequest,
 ): Promise<number> {
-  const { packs, deps } = directory;
-  const saved = savedBucket(directory, request);
-  const live = readLiveSet(packs, saved.live);
-  const earlier = new Map<string, Revision>();
-  // This also finds a damaged file before anything is written.
-  for (const page of liveMessages(packs, saved, live)) {
-    for (const message of page) {
-      earlier.set(textOfBytes(message.name), revisionOf(api, message));
+  return new BucketRollback(directory, api, request).run();
+}
+
+class BucketRollback {
+  readonly #directory: BackupDirectory;
+  readonly #api: BackupApi;
+  readonly #request: RollbackRequest;
+  readonly #saved: SavedStream;
+  readonly #prefix: string;
+  readonly #keys: KeyTable = new KeyTable();
+  /** The keys that may have to be deleted, with their rows. */
+  #added: KeyQueue = new KeyQueue();
+  #bytes = 0;
+
+  constructor(directory: BackupDirectory, api: BackupApi, request: RollbackRequest) {
+    this.#directory = directory;
+    this.#api = api;
+    this.#request = request;
+    this.#saved = savedBucket(directory, request);
+    this.#prefix = `$KV.${request.bucket}.`;
+  }
+
+  async run(): Promise<number> {
+    // This also finds a damaged file before anything is written.
+    this.#readPoint();
+    const config = await this.#api.retrying(() => this.#readBucket());
+    const writer = new KeyWriter(this.#api, this.#saved.name, config);
+    for (const batches of [() => this.#deletions(), () => this.#puts()]) {
+      for (const pass of passes) {
+        if (await this.#writeAll(writer, batches(), pass)) {
+          break;
+        }
+      }
+    }
+    let unchanged = 0;
+    for (let row = 0; row < this.#keys.size; row++) {
+      unchanged += Number(this.#keys.get(row, "state") === keyState.same);
+    }
+    return unchanged;
+  }
+
+  #savedPages(): Iterable<readonly ArchiveEntry[]> {
+    const { packs } = this.#directory;
+    return liveMessages(packs, this.#saved, readLiveSet(packs, this.#saved.live));
+  }
+
+  /** Returns null for a key that the filter excludes. */
+  #rowOf({ name }: ArchiveEntry): number | null {
+    const { keyFilter } = this.#request;
+    return keyFilter === null || matches(this.#prefix + keyFilter, textOfBytes(name))
+      ? this.#keys.rowOf(this.#api.deps.xxh64(name))
+      : null;
+  }
+
+  #readPoint(): void {
+    for (const page of this.#savedPages()) {
+      for (const message of page) {
+        const row = this.#rowOf(message);
+        if (row !== null) {
+          const value = valueIn(message);
+          this.#keys.set(row, "earlier", value === null ? 0 : message.sequence);
+          this.#keys.setEarlierHash(row, value === null ? 0n : hashOfValue(this.#api.deps, value));
+        }
+      }
     }
   }
-  const current = await api.retrying(() => currentRevisions(api, saved.name));
-  const slots = new Semaphore(maxConcurrentWrites);
-  const write = (subject: string, message: ArchiveEntry | null): Promise<void> =>
-    slots.run(() => writeKey(api, request, subject, current.get(subject)?.sequence ?? 0, message));
-  let unchanged = 0;
-  let bytes = 0;
-  for (const page of liveMessages(packs, saved, live)) {
-    const writes = page.flatMap((message) => {
-      const subject = textOfBytes(message.name);
-      const { sequence, hash = null } = earlier.get(subject) ?? {};
-      bytes += message.content.length;
-      if (sequence !== message.sequence || hash === null) {
-        return [];
+
+  /** Returns the bucket's configuration. */
+  async #readBucket(): Promise<JsonObject> {
+    const stream = this.#saved.name;
+    this.#added = new KeyQueue();
+    this.#forgetRevisions(() => true);
+    let messages = 0;
+    const onMessage = (message: ArchiveEntry): void => {
+      messages++;
+      this.#compare(message);
+    };
+    const wanted = { stream, after: 0, hasConsumers: false, onMessage };
+    const { config, state, trailer } = await downloadSnapshot(this.#api, wanted);
+    if (config["mirror"] !== undefined) {
+      throw backupError(`stream ${stream} is a mirror: roll back its origin`);
+    }
+    if (!(trailer?.isExact ?? messages === state.number("messages", 0))) {
+      const description = "the bucket changes faster than it can be read: stop its writers";
+      throw this.#api.failure({ code: null, description }, true);
+    }
+    this.#forgetRevisions((sequence) => trailer?.live.has(sequence) === false);
+    return config;
+  }
+
+  #forgetRevisions(isRemoved: (sequence: number) => boolean): void {
+    for (let row = 0; row < this.#keys.size; row++) {
+      if (isRemoved(this.#keys.get(row, "current"))) {
+        this.#keys.set(row, "current", 0);
+        this.#keys.set(row, "state", keyState.absent);
       }
-      const isSame = current.get(subject)?.hash === hash;
-      unchanged += Number(isSame);
-      return isSame ? [] : write(subject, message);
-    });
-    await Promise.all(writes);
-    deps.progress(`rolling back ${request.bucket}`, bytes);
+    }
   }
-  const added = [...current]
-    .filter(([subject, { hash }]) => hash !== null && (earlier.get(subject)?.hash ?? null) === null)
-    .map(([subject]) => subject);
-  while (added.length > 0) {
-    await Promise.all(added.splice(-maxDeletedKeys).map((subject) => write(subject, null)));
+
+  #compare(message: ArchiveEntry): void {
+    const keys = this.#keys;
+    const row = this.#rowOf(message);
+    if (row === null) {
+      return;
+    }
+    const value = valueIn(message);
+    const wasAbsent = keys.get(row, "earlier") === 0;
+    if (wasAbsent && keys.get(row, "current") === 0) {
+      this.#added.add({ subject: textOfBytes(message.name), number: row });
+    }
+    keys.set(row, "current", message.sequence);
+    if (value === null) {
+      keys.set(row, "state", keyState.absent);
+    } else {
+      const isSame = !wasAbsent && keys.earlierHash(row) === hashOfValue(this.#api.deps, value);
+      keys.set(row, "state", isSame ? keyState.same : keyState.different);
+    }
   }
-  return unchanged;
+
+  /** Queues the keys again that a batch has left undeleted. */
+  *#deletions(): Generator<readonly KeyChange[]> {
+    const added = this.#added;
+    const isDue = ({ row }: KeyChange): boolean =>
+      this.#keys.get(row, "state") === keyState.different;
+    this.#added = new KeyQueue();
+    for (let key = added.take(); key !== null;) {
+      const batch: KeyChange[] = [];
+      for (; key !== null && batch.length < maxBatchKeys; key = added.take()) {
+        batch.push({ row: key.number, subject: key.subject, value: null });
+      }
+      yield batch.filter(isDue);
+      for (const { subject, row } of batch.filter(isDue)) {
+        this.#added.add({ subject, number: row });
+      }
+    }
+  }
+
+  *#puts(): Generator<readonly KeyChange[]> {
+    const keys = this.#keys;
+    for (const page of this.#savedPages()) {
+      yield page.flatMap((message) => {
+        const row = this.#rowOf(message);
+        this.#bytes += message.content.length;
+        if (row === null || keys.get(row, "earlier") !== message.sequence) {
+          return [];
+        }
+        const state = keys.get(row, "state");
+        return state === keyState.same || state === keyState.done
+          ? []
+          : { row, subject: textOfBytes(message.name), value: valueIn(message) };
+      });
+    }
+  }
+
+  /** Returns false if a write is left for the next pass. */
+  async #writeAll(
+    writer: KeyWriter,
+    batches: Iterable<readonly KeyChange[]>,
+    pass: Pass,
+  ): Promise<boolean> {
+    let isComplete = true;
+    for (const batch of batches) {
+      const done = await eachConcurrently(batch, pass.maxRunning, (change) =>
+        this.#write(writer, change, pass),
+      );
+      isComplete &&= !done.includes(false);
+      this.#api.deps.progress(`rolling back ${this.#request.bucket}`, this.#bytes);
+    }
+    return isComplete;
+  }
+
+  /** Returns false if the write is left for the next pass. */
+  async #write(
+    writer: KeyWriter,
+    { row, subject, value }: KeyChange,
+    pass: Pass,
+  ): Promise<boolean> {
+    const isKey = subject.startsWith(this.#prefix);
+    let error = isKey ? null : "it is not a key of the bucket";
+    if (isKey && !this.#request.isDryRun) {
+      const write = { subject, value, expected: this.#keys.get(row, "current") };
+      const failure = await writer.write(write, pass.mayPurge);
+      this.#keys.set(row, "current", write.expected);
+      if (failure !== null && isFull(failure) && pass !== passes.at(-1)) {
+        return false;
+      }
+      error = failure?.description ?? null;
+    }
+    this.#keys.set(row, "state", keyState.done);
+    const key = isKey ? subject.slice(this.#prefix.length) : subject;
+    this.#request.onKey({ key, action: value === null ? "delete" : "put", error });
+    return true;
+  }
 }
 
 function savedBucket(directory: BackupDirectory, { point, bucket }: RollbackRequest): SavedStream {
@@ -108,77 +278,4 @@ function savedBucket(directory: BackupDirectory, { point, bucket }: RollbackRequ
     );
   }
   return saved;
-}
-
-/** By subject. */
-async function currentRevisions(
-  api: BackupApi,
-  stream: string,
-): Promise<ReadonlyMap<string, Revision>> {
-  const revisions = new Map<string, Revision>();
-  let messages = 0;
-  const onMessage = (message: ArchiveEntry): void => {
-    revisions.set(textOfBytes(message.name), revisionOf(api, message));
-    messages++;
-  };
-  const wanted = { stream, after: 0, hasConsumers: false, onMessage };
-  const { config, state, trailer } = await downloadSnapshot(api, wanted);
-  if (config["mirror"] !== undefined) {
-    throw backupError(`stream ${stream} is a mirror: roll back its origin`);
-  }
-  if (!(trailer?.isExact ?? messages === state.number("messages", 0))) {
-    const description = "the bucket changes faster than it can be read: stop its writers";
-    throw api.failure({ code: null, description }, true);
-  }
-  for (const [subject, { sequence }] of revisions) {
-    if (trailer?.live.has(sequence) === false) {
-      revisions.delete(subject);
-    }
-  }
-  return revisions;
-}
-
-function revisionOf({ deps }: BackupApi, message: ArchiveEntry): Revision {
-  const isDeleted = headersOf(message).some(
-    ([key, value]) =>
-      key === "Nats-Marker-Reason" ||
-      (key === "KV-Operation" && (value === "DEL" || value === "PURGE")),
-  );
-  const hash = isDeleted ? null : deps.xxh64(message.content.subarray(message.headerLength));
-  return { sequence: message.sequence, hash };
-}
-
-function headersOf({ content, headerLength }: ArchiveEntry): Headers {
-  return headerLength === 0 ? [] : headerEntries(content.subarray(0, headerLength));
-}
-
-/** Deletes the key if `message` is null. */
-async function writeKey(
-  { login: { client, prefix } }: BackupApi,
-  { bucket, isDryRun, onKey }: RollbackRequest,
-  subject: string,
-  expectedSequence: number,
-  message: ArchiveEntry | null,
-): Promise<void> {
-  const start = `$KV.${bucket}.`;
-  const key = subject.startsWith(start) ? subject.slice(start.length) : subject;
-  const action = message === null ? "delete" : "put";
-  if (isDryRun || key === subject) {
-    onKey({ key, action, error: key === subject ? "it is not a key of the bucket" : null });
-    return;
-  }
-  // The other headers of the server applied to the original publish only.
-  const own: Headers =
-    message === null
-      ? [["KV-Operation", "DEL"]]
-      : headersOf(message).filter(([name]) => !name.startsWith("Nats-") || name === "Nats-TTL");
-  const reply = await requestApi(client, {
-    subject: prefix === defaultApiPrefix ? subject : `${prefix}.${subject}`,
-    headers: headerBlock([...own, ["Nats-Expected-Last-Subject-Sequence", `${expectedSequence}`]]),
-    payload: message?.content.subarray(message.headerLength) ?? noBytes,
-    timeoutMillis,
-  });
-  const { code = null, description = null } = reply.ok ? {} : reply.refusal;
-  const isConflict = code === apiErrorCode.wrongLastSequence || code === wrongLastSequenceInFlight;
-  onKey({ key, action, error: isConflict ? "it was changed during the rollback" : description });
 }

@@ -2,7 +2,7 @@
 
 import { BackupApi } from "../backup/backup-api.ts";
 import { BackupDirectory, timeText } from "../backup/backup-directory.ts";
-import { type KeyOutcome, rollBackBucket } from "../backup/bucket-rollback.ts";
+import { isKeyFilter, type KeyOutcome, rollBackBucket } from "../backup/bucket-rollback.ts";
 import { plural } from "../base/plural.ts";
 import { announcedPoint, streamNames, timeMillisOf } from "./backup-arguments.ts";
 import type { BackupOutput } from "./backup-output.ts";
@@ -18,24 +18,38 @@ export async function rollback(
   const [bucket = ""] = streamNames(names);
   const timeMillis = timeMillisOf(line, deps);
   requireUsage(timeMillis !== null, "rollback needs --at");
+  const keyFilter = line.flags.get("keys") ?? null;
+  requireUsage(
+    keyFilter === null || isKeyFilter(keyFilter),
+    "--keys takes a key, or a pattern such as 'user.*' or 'user.>'",
+  );
   const isDryRun = line.flags.has("dry-run");
   using directory = new BackupDirectory(out.backupDeps, root, "read");
   const point = announcedPoint(directory, timeMillis, out);
   using login = await logIn(deps.host, line.flags);
-  const keys: KeyOutcome[] = [];
+  // Only JSON needs the list, which may have millions of keys.
+  const keys: KeyOutcome[] | null = line.flags.has("json") ? [] : null;
+  let [done, failures] = [0, 0];
   const onKey = (outcome: KeyOutcome): void => {
     const { key, action, error } = outcome;
-    keys.push(outcome);
+    keys?.push(outcome);
     if (error === null) {
+      done++;
       out.line(`${action} ${key}`);
     } else {
+      failures++;
       out.error(`cannot ${action} key ${key}: ${error}`);
     }
   };
   const api = new BackupApi(out.backupDeps, login);
-  const unchanged = await rollBackBucket(directory, api, { point, bucket, isDryRun, onKey });
-  const done = keys.filter(({ error }) => error === null).length;
-  const failed = done < keys.length ? `, ${keys.length - done} failed` : "";
+  const unchanged = await rollBackBucket(directory, api, {
+    point,
+    bucket,
+    keyFilter,
+    isDryRun,
+    onKey,
+  });
+  const failed = failures > 0 ? `, ${failures} failed` : "";
   out.line(
     `${plural(done, "key")} ${isDryRun ? "to roll back" : "rolled back"}, ${unchanged} unchanged${failed}`,
   );

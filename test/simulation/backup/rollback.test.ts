@@ -1,0 +1,98 @@
+// Tests `backup rollback` on buckets that are full, values at the size limit, and chosen keys.
+
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { keyValueConfig } from "../../../src/client/bucket-config.ts";
+import { numbers } from "../tier/tier-world.ts";
+import { BackupWorld } from "./backup-world.ts";
+
+setDefaultTimeout(60_000);
+
+/** The headers and the payload of each key that is not deleted. */
+async function valuesOf(world: BackupWorld): Promise<Readonly<Record<string, string>>> {
+  const values = new Map<string, string>();
+  for (const message of await world.messages("KV_b")) {
+    const headers = "hdrs" in message ? atob(String(message.hdrs)) : "";
+    const own = headers.split("\r\n").filter((line) => /^(?!Nats-)[\w-]+:/.test(line));
+    values.set(message.subject.slice("$KV.b.".length), [...own, atob(message.data ?? "")].join());
+  }
+  return Object.fromEntries([...values].filter(([, value]) => !value.startsWith("KV-Operation")));
+}
+
+async function flood(world: BackupWorld, value: string): Promise<number> {
+  for (let count = 0; ; count++) {
+    const reply = await world.cluster.client(0).request(`$KV.b.junk${count}`, value);
+    if (reply?.body.includes("exceeded")) {
+      return count;
+    }
+  }
+}
+
+describe.each([1, 3])("a rollback (R%d)", (replicas) => {
+  test.each([
+    ["large values", { max_bytes: 8000 }, 500, false],
+    ["large values, with history", { max_bytes: 8000, max_msgs_per_subject: 5 }, 200, true],
+    ["values that are smaller than a marker", { max_bytes: 4000 }, 1, true],
+    ["too many keys", { max_msgs: 20 }, 1, true],
+  ])("empties a bucket that is flooded with %s", (_, limits, junkBytes, purges) =>
+    BackupWorld.play(replicas, 1, async (world) => {
+      await world.addStream("KV_b", { ...keyValueConfig("b"), num_replicas: replicas, ...limits });
+      for (const key of numbers(1, 5)) {
+        await world.put(`$KV.b.${key}`, world.noise(500));
+      }
+      const before = await valuesOf(world);
+      const { time } = await world.create();
+      await world.api("STREAM.PURGE.KV_b");
+      const added = await flood(world, "x".repeat(junkBytes));
+      const markers = new Set<string>();
+      using _watcher = world.cluster.client(0).subscribe("$KV.b.>", ({ subject, headers }) => {
+        if (headers.includes("DEL")) {
+          markers.add(subject);
+        }
+      });
+      const text = await world.done(`rollback b --at ${time}`);
+      expect(text).toContain(`${added + 5} keys rolled back, 0 unchanged`);
+      expect([text.includes("also purged"), markers.size]).toEqual([purges, added]);
+      expect(await valuesOf(world)).toEqual(before);
+      expect(await world.done(`rollback b --at ${time}`)).toContain("0 keys rolled back, 5 unch");
+    }),
+  );
+
+  test("restores values at the size limit, and changed headers", () =>
+    BackupWorld.play(replicas, 1, async (world) => {
+      const config = { ...keyValueConfig("b"), num_replicas: replicas, max_msg_size: 100 };
+      await world.addStream("KV_b", config);
+      await world.put("$KV.b.large", "x".repeat(100));
+      await world.cluster.client(0).request("$KV.b.purged", "x".repeat(83), "A:b\r\n");
+      await world.put("$KV.b.typed", "1", "Type: number");
+      await world.put("$KV.b.plain", "1");
+      await world.put("$KV.b.same", "1", "Type: number");
+      const before = await valuesOf(world);
+      const { time } = await world.create();
+      await world.put("$KV.b.large", "bad");
+      await world.api("STREAM.PURGE.KV_b", { filter: "$KV.b.purged" });
+      await world.put("$KV.b.typed", "1", "Type: text");
+      await world.put("$KV.b.plain", "1", "Type: text");
+      await world.put("$KV.b.same", "1", "Nats-Msg-Id: 1\r\nType: number");
+      for (const result of ["4 keys rolled back, 1 unchanged", "0 keys rolled back, 5 unchanged"]) {
+        expect(await world.done(`rollback b --at ${time}`)).toContain(result);
+        expect(await valuesOf(world)).toEqual(before);
+      }
+    }));
+});
+
+test("a rollback does not overwrite a changed key with a value at the size limit", () =>
+  BackupWorld.play(1, 1, async (world) => {
+    const { cluster, machine } = world;
+    await world.addStream("KV_b", { ...keyValueConfig("b"), max_msg_size: 100 });
+    await world.put("$KV.b.a", "x".repeat(100));
+    const { time } = await world.create();
+    await world.put("$KV.b.a", "bad");
+    cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
+    using _race = cluster
+      .client(0)
+      .subscribe("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.*", () =>
+        world.put("$KV.b.a", "new"),
+      );
+    expect(await world.failed(`rollback b --at ${time}`)).toContain("changed during the rollback");
+    expect(await valuesOf(world)).toEqual({ a: "new" });
+  }));
