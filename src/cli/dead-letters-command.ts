@@ -1,8 +1,8 @@
 // Implements the `dead-letters` command, which lists, resends or discards the dead letters in a
 // stream.
 
-import { protocolWord } from "../client/client-connection.ts";
 import { type DeadLetter, DeadLetterStream } from "../client/dead-letter-stream.ts";
+import { assetNameForm } from "../formats/asset-name.ts";
 import { logIn } from "./client-login.ts";
 import {
   type Command,
@@ -98,7 +98,7 @@ function selectionOf(line: CommandLine): Selection {
   const action = line.action === "resend" || line.action === "discard" ? line.action : "list";
   const isForAll = action === "list" || flags.has("all");
   const [stream = "", ...numbers] = isForAll ? operands(line, "STREAM") : line.words;
-  requireUsage(protocolWord.test(stream), "STREAM must be the name of a stream");
+  requireUsage(assetNameForm.test(stream), "STREAM must be the name of a stream");
   requireUsage(isForAll || numbers.length > 0, `${action} needs sequences or --all`);
   requireUsage(isForAll || !flags.has("subject"), "--subject needs --all");
   for (const text of numbers) {

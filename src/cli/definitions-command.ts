@@ -2,7 +2,7 @@
 // for `apply`. It is a client, and works with nats-server too.
 
 import { exportDefinitions } from "../definitions/export-definitions.ts";
-import { isAssetName } from "../definitions/read-definitions.ts";
+import { assetNameForm } from "../formats/asset-name.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { withJetStreamAdvice } from "./apply-command.ts";
 import { logIn } from "./client-login.ts";
@@ -23,7 +23,7 @@ export const definitionsCommand: Command = {
 };
 
 async function run({ words: streams, flags }: CommandLine, deps: CommandDeps): Promise<number> {
-  const invalid = streams.find((name) => !isAssetName(name));
+  const invalid = streams.find((name) => !assetNameForm.test(name));
   if (invalid !== undefined) {
     throw new UsageError(`${JSON.stringify(invalid)} is not the name of a stream`);
   }

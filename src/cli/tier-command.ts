@@ -12,9 +12,10 @@ import {
   isElectionError,
   requestApi,
 } from "../client/api-request.ts";
-import { protocolWord, type Request } from "../client/client-connection.ts";
+import type { Request } from "../client/client-connection.ts";
 import { JetStreamClient } from "../client/jetstream-client.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
+import { assetNameForm } from "../formats/asset-name.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
 import { type Login, logIn } from "./client-login.ts";
@@ -138,7 +139,7 @@ function taskOf(line: CommandLine): Task {
     action === "list" || flags.has("all") ? operands(line) : operands(line, "STREAM");
   for (const name of [stream, flags.get("as")]) {
     requireUsage(
-      name === undefined || isStreamName(name),
+      name === undefined || assetNameForm.test(name),
       `invalid stream name ${JSON.stringify(name)}`,
     );
   }
@@ -149,10 +150,6 @@ function taskOf(line: CommandLine): Task {
   requireUsage(action !== "release" || flags.has("copy"), "release needs --copy");
   integerFlag(flags, "replicas", 1, maxReplicas);
   return { action, stream: stream ?? "", flags };
-}
-
-function isStreamName(name: string): boolean {
-  return protocolWord.test(name) && !/[.*>]/.test(name);
 }
 
 function askerOf(login: Login, host: Host): Ask {
@@ -313,7 +310,7 @@ async function restoreMissing(
   print: Print,
 ): Promise<void> {
   const { stream, flags } = command;
-  if (!isStreamName(stream)) {
+  if (!assetNameForm.test(stream)) {
     throw new Refusal("that is not a valid name");
   }
   const running = await ask(`STREAM.INFO.${stream}`, {}).catch((failure: unknown) => {

@@ -29,10 +29,10 @@ const closedError = "the server closed the connection";
 const inboxSid = "1";
 const noHeaders: Uint8Array = new Uint8Array(0);
 /**
- * A subject or name must have no whitespace or control characters, so that it stays one protocol
- * argument.
+ * A subject or name must have no ASCII whitespace, so that it stays one protocol argument. Servers
+ * accept all other characters, such as U+00A0 and U+3000.
  */
-export const protocolWord: RegExp = /^[^\s\p{Cc}]+$/u;
+export const protocolWord: RegExp = /^[^ \t\r\n\f]+$/;
 
 export type ClientDeps = Pick<Host, "timers" | "random">;
 

@@ -4,7 +4,6 @@
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import { pushAll } from "../base/lists.ts";
 import { keyValueConfig, maxHistory, objectStoreConfig } from "../client/bucket-config.ts";
-import { protocolWord } from "../client/client-connection.ts";
 import { ConfigError } from "../config/config-error.ts";
 import type { ConfigPorts } from "../config/load.ts";
 import { Diagnostics, reasonWithHint, WrongType } from "../config/sections/diagnostics.ts";
@@ -17,6 +16,7 @@ import {
   locationOf,
   valueUnder,
 } from "../config/syntax/tree.ts";
+import { assetNameForm } from "../formats/asset-name.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { metadataSettings } from "../formats/metadata-settings.ts";
 import { withBucketOrigins } from "./bucket-origins.ts";
@@ -373,16 +373,11 @@ function readConsumer(node: ConfigNode, stream: string, diagnostics: Diagnostics
   };
 }
 
-/** The name of a stream or consumer becomes one token of an API subject. */
-export function isAssetName(name: string): boolean {
-  return protocolWord.test(name) && !/[.*>/\\]/.test(name);
-}
-
 function nameOf(node: ConfigNode, noun: string, name: unknown): string {
   if (typeof name !== "string" || name === "") {
     throw new WrongType(startOf(node), `the ${noun} has no "name"`);
   }
-  if (!isAssetName(name)) {
+  if (!assetNameForm.test(name)) {
     throw new WrongType(
       startOf(node),
       `the ${noun} name ${JSON.stringify(name)} must not contain whitespace, ".", "*", ">", "/" or "\\"`,

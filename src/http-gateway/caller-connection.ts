@@ -7,11 +7,7 @@ import { concatBytes } from "../base/bytes.ts";
 import { newNuid } from "../base/ids.ts";
 import { PendingTable } from "../base/pending-table.ts";
 import { utf8Bytes } from "../base/text.ts";
-import {
-  type Publication,
-  protocolWord,
-  type ReceivedMessage,
-} from "../client/client-connection.ts";
+import type { Publication, ReceivedMessage } from "../client/client-connection.ts";
 import { type ServerLine, WireReader } from "../client/wire-reader.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
@@ -20,6 +16,9 @@ import { statusOf } from "../protocol/headers.ts";
 import { violation } from "../protocol/violation.ts";
 import { Confirmations } from "./confirmations.ts";
 import { HttpFailure, noResponders, protocolFailure } from "./http-failure.ts";
+
+/** The described parameters exclude all whitespace and control characters, not only separators. */
+export const callerWord: RegExp = /^[^\s\p{Cc}]+$/u;
 
 /** Longer than the server holds a request while a stream has no leader. */
 const maxOperationMillis = 8000;
@@ -330,7 +329,7 @@ export class CallerConnection {
   /** Every protocol line with a caller's text is built here. Empty arguments are omitted. */
   #line(verb: string, words: readonly string[]): Uint8Array {
     const given = words.filter((word) => word !== "");
-    if (!given.every((word) => protocolWord.test(word))) {
+    if (!given.every((word) => callerWord.test(word))) {
       throw new HttpFailure(400, "a subject or name contains whitespace or a control character");
     }
     const line = utf8Bytes(`${verb} ${given.join(" ")}\r\n`);

@@ -10,7 +10,7 @@ import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { headers as natsHeaders } from "@nats-io/transport-node";
 import * as fc from "fast-check";
-import { protocolWord } from "../../src/client/client-connection.ts";
+import { callerWord } from "../../src/http-gateway/caller-connection.ts";
 import { parameters } from "../../src/http-gateway/parameters.ts";
 import { pathNamesOf, routes } from "../../src/http-gateway/router.ts";
 import { createCluster } from "../../src/index.ts";
@@ -651,7 +651,7 @@ test("the described pattern of a subject accepts exactly the valid subjects", as
   const pattern = new RegExp(`${parameters.subject.schema["pattern"]}`, "u");
   await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(..."aa上😀..>>* \x85") }), (text) => {
-      expect(pattern.test(text)).toBe(protocolWord.test(text) && isValidSubject(text));
+      expect(pattern.test(text)).toBe(callerWord.test(text) && isValidSubject(text));
     }),
     { numRuns: 2000 },
   );

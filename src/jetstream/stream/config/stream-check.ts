@@ -1,6 +1,7 @@
 // Defines the context and the helpers that the checks of a stream configuration share.
 
 import { utf8Bytes } from "../../../base/text.ts";
+import { assetNameForm } from "../../../formats/asset-name.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "./stream-config.ts";
@@ -53,8 +54,6 @@ export const maxNameBytes = 255;
 export const maxDescriptionBytes = 4096;
 export const maxMetadataBytes: number = 128 * 1024;
 
-const notInNames = /[ \t\r\n\f.*>\\/]/;
-
 /** A condition, and the error for a configuration that meets it. */
 export type Rule = readonly [isBroken: boolean, error: ApiError];
 
@@ -82,7 +81,7 @@ export function invalid(text: string): ApiError {
 
 /** Whether the name is valid for a stream or a consumer. */
 export function isValidAssetName(name: string): boolean {
-  return name !== "" && !notInNames.test(name);
+  return assetNameForm.test(name);
 }
 
 export function metadataBytes(metadata: StreamConfig["metadata"]): number {
