@@ -5,6 +5,9 @@ set -euo pipefail
 cd "$(dirname "$0")"
 source site.sh
 
-as_user backup midge backup create backups --inbox-prefix _INBOX.backup
-midge backup prune backups --keep 14d
-midge backup verify backups
+# A point that lacks a stream or some keys fails the script, but is still pruned and checked.
+status=0
+as_user backup midge backup create backups --inbox-prefix _INBOX.backup || status=$?
+midge backup prune backups --keep 14d || status=$?
+midge backup verify backups || status=$?
+exit "$status"

@@ -80,7 +80,7 @@ export class BackupDirectory implements Disposable {
     }
   }
 
-  /** All manifests, the oldest first. An interrupted prune can leave two of one point. */
+  /** All manifests, the oldest first. A prune can leave several of one point. */
   files(): readonly Point[] {
     return this.deps.disk
       .list(`${this.root}/points`)
@@ -92,9 +92,32 @@ export class BackupDirectory implements Disposable {
       .sort((one, other) => one.serial - other.serial);
   }
 
-  /** The oldest first. */
+  /** The oldest first. Each has the first of its `versions`. */
   points(): readonly Point[] {
-    return this.files().filter(({ serial }, at, all) => serial !== all[at + 1]?.serial);
+    return this.versions().flatMap(([preferred]) => preferred ?? []);
+  }
+
+  /**
+   * The manifests of each point, the oldest point first. Within a point, the newest manifest is
+   * first, unless it lacks files, as on a remote that has not received them yet.
+   */
+  versions(): readonly (readonly Point[])[] {
+    const ranked = (files: readonly Point[]): readonly Point[] =>
+      files
+        .map((point) => ({ point, rank: this.#rankOf(point) }))
+        .sort((one, other) => other.rank - one.rank)
+        .map(({ point }) => point);
+    const groups = Map.groupBy(this.files(), ({ serial }) => serial);
+    return [...groups.values()].map((files) => (files.length > 1 ? ranked(files) : files));
+  }
+
+  #rankOf(point: Point): number {
+    const manifest = this.tryRead(point);
+    if (manifest instanceof DamagedFileError) {
+      return -2;
+    }
+    const hasFiles = manifest.streams.flatMap(blobsOf).every((blob) => this.packs.has(blob));
+    return hasFiles ? manifest.rewritten_ms : -1;
   }
 
   /** Throws DamagedFileError, or ServerError for a manifest of a later release. */

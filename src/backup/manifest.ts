@@ -46,6 +46,8 @@ export interface SavedStream {
   readonly origins: JsonObject | null;
   /** The messages are those that the stream had at one moment. */
   readonly exact: boolean;
+  /** How many messages were removed before they could be read; 0 if that is not recorded. */
+  readonly unread: number;
   /** The server can transfer only the new messages. */
   readonly incremental: boolean;
   /** Identifies the newest message; see `anchorOf`. */
@@ -67,6 +69,8 @@ export interface Manifest {
   readonly consistent: boolean;
   /** The streams that could not be read. */
   readonly missing: readonly string[];
+  /** When a prune wrote this manifest in place of another; 0 for the first one of a point. */
+  readonly rewritten_ms: number;
   readonly streams: readonly SavedStream[];
 }
 
@@ -103,6 +107,7 @@ export function manifestOf(object: JsonObject): Manifest | null {
     selected: fields.boolean("selected", false),
     consistent: fields.boolean("consistent", false),
     missing: fields.strings("missing"),
+    rewritten_ms: fields.integer("rewritten_ms", 0),
   };
   return fields.problem === null && streams.every((stream) => stream !== null)
     ? { ...manifest, streams }
@@ -123,6 +128,7 @@ function savedStreamOf(value: unknown): SavedStream | null {
     state: savedStateOf(state),
     origins: fields.object("origins"),
     exact: fields.boolean("exact", false),
+    unread: fields.integer("unread", 0),
     incremental: fields.boolean("incremental", false),
     anchor: fields.string("anchor", ""),
   };

@@ -88,8 +88,14 @@ export class Packs implements Disposable {
     return content;
   }
 
-  /** Throws DamagedFileError. */
+  /** Throws DamagedFileError, or DiskError if the pack is new and cannot be completed. */
   readFrame({ pack, offset, length, hash }: Blob): Uint8Array {
+    // Some file systems, such as `rclone mount`, cannot read a file that is open for writing.
+    for (const [kind, open] of this.#open) {
+      if (open.id === pack) {
+        this.#end(kind, open);
+      }
+    }
     return this.#reading(pack, (file) => {
       if (offset + length > file.size()) {
         throw new DamagedFileError(packFileOf(pack), "it is truncated");

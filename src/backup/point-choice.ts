@@ -4,9 +4,22 @@ import { backupError, DamagedFileError } from "./backup-deps.ts";
 import { type BackupDirectory, type Point, timeText } from "./backup-directory.ts";
 import type { Manifest } from "./manifest.ts";
 
+/** Allows for the clocks of the server and of this machine to differ. */
+const maxFutureMillis = 60_000;
+
 /** Returns the last point up to the time, or the last of all for null. Throws ServerError. */
 export function choosePoint(directory: BackupDirectory, timeMillis: number | null): Point {
   const points = directory.points();
+  const latestMillis = points.reduce(
+    (latest, one) => Math.max(latest, one.timeMillis),
+    directory.deps.clock.wallMillis(),
+  );
+  // A local time that is written as UTC would otherwise select a point from after the mistake.
+  if (timeMillis !== null && timeMillis > latestMillis + maxFutureMillis) {
+    throw backupError(
+      `${timeText({ timeMillis })} is in the future: check its zone, because the log has local time unless logtime_utc is set`,
+    );
+  }
   const point = points.findLast((one) => timeMillis === null || one.timeMillis <= timeMillis);
   if (point !== undefined) {
     return point;
@@ -25,14 +38,23 @@ export function choosePoint(directory: BackupDirectory, timeMillis: number | nul
  */
 export function earlierPointAdvice(
   directory: BackupDirectory,
-  { serial }: Point,
+  point: Point,
   isSuitable: (manifest: Manifest) => boolean,
 ): string {
-  const found = directory.points().findLast((point) => {
+  const found = earlierPoint(directory, point, isSuitable);
+  return found === undefined ? "" : `: try --at ${timeText(found)}`;
+}
+
+/** Returns the last suitable point before this one. */
+export function earlierPoint(
+  directory: BackupDirectory,
+  { serial }: Point,
+  isSuitable: (manifest: Manifest) => boolean,
+): Point | undefined {
+  return directory.points().findLast((point) => {
     const manifest = point.serial < serial ? directory.tryRead(point) : null;
     return manifest !== null && !(manifest instanceof DamagedFileError) && isSuitable(manifest);
   });
-  return found === undefined ? "" : `: try --at ${timeText(found)}`;
 }
 
 export function absenceText(directory: BackupDirectory, point: Point, name: string): string {

@@ -29,7 +29,10 @@ export interface CreatedPoint {
   readonly failures: ReadonlyMap<string, string>;
 }
 
-/** `selection` is empty for all streams. Rejects with ServerError if no point was created. */
+/**
+ * `selection` has names or comma-separated lists, and is empty for all streams. Rejects with
+ * ServerError if no point was created.
+ */
 export function createPoint(
   directory: BackupDirectory,
   api: BackupApi,
@@ -89,6 +92,7 @@ class PointCreation {
       consistent:
         isConsistent && failure === undefined && saved.every(({ incremental }) => incremental),
       missing: [...this.#failures.keys()].filter((name) => !this.#saved.has(name)),
+      rewritten_ms: 0,
       streams: saved,
     };
     packs.commit();
@@ -99,11 +103,14 @@ class PointCreation {
 
   async #list(): Promise<readonly ListedStream[]> {
     const all = await this.#api.listStreams();
-    const unknown = this.#selection.find((name) => !all.some((stream) => stream.name === name));
+    const names = new Set(all.map(({ name }) => name));
+    // A name may contain a comma.
+    const wanted = this.#selection.flatMap((list) => (names.has(list) ? [list] : list.split(",")));
+    const unknown = wanted.find((name) => !names.has(name));
     if (unknown !== undefined) {
       throw backupError(`the account has no stream ${unknown}`);
     }
-    return all.filter(({ name }) => this.#selection.length === 0 || this.#selection.includes(name));
+    return all.filter(({ name }) => wanted.length === 0 || wanted.includes(name));
   }
 
   /** A chain never forks, so the search ends at a damaged point, which may have continued it. */

@@ -1,8 +1,10 @@
 // Removes old points, and every message that no remaining point has. It first deletes whole files,
 // which needs no free space. It then writes new packs and manifests, and deletes the former ones
-// last, so that an interruption leaves every remaining point restorable.
+// last, so that an interruption leaves every remaining point restorable. Where uploads lag, a later
+// prune deletes the former ones.
 
-import type { BackupDirectory, Point } from "./backup-directory.ts";
+import { DamagedFileError } from "./backup-deps.ts";
+import { type BackupDirectory, type Point, timeText } from "./backup-directory.ts";
 import { type Chain, chainsOf, compactChain } from "./chain-compaction.ts";
 import {
   type Blob,
@@ -21,30 +23,46 @@ export interface Pruning {
   readonly freedBytes: number;
 }
 
-/** Keeps the points from this time on. Throws ServerError. */
-export function prunePoints(directory: BackupDirectory, fromMillis: number): Pruning {
-  const { packs } = directory;
+/**
+ * Keeps the points of the last `keptMillis`. A file may be missing from the storage for `lagMillis`
+ * after it was written, so nothing is removed in favour of such a file. Throws ServerError.
+ */
+export function prunePoints(
+  directory: BackupDirectory,
+  keptMillis: number,
+  lagMillis: number,
+): Pruning {
+  const { packs, deps } = directory;
+  const nowMillis = deps.clock.wallMillis();
+  const isUploaded = (millis: number): boolean => lagMillis === 0 || millis < nowMillis - lagMillis;
   const usedBytes = (): number => packs.list().reduce((sum, id) => sum + packs.contentBytes(id), 0);
   const formerBytes = usedBytes();
   const all = directory.points();
-  const kept = keptPoints(directory, all, fromMillis);
-  removeAllBut(directory, kept);
+  const uploaded = all.filter(({ timeMillis }) => isUploaded(timeMillis));
+  const needed = new Set([
+    ...all.filter(({ timeMillis }) => timeMillis >= nowMillis - Math.max(keptMillis, lagMillis)),
+    ...newestCopies(directory, all),
+    ...newestCopies(directory, uploaded),
+  ]);
+  const { kept = [], removed = [] } = Object.groupBy(all, (point) =>
+    needed.has(point) ? "kept" : "removed",
+  );
+  const lastCopies = lastCopiesIn(directory, removed, kept);
+  removeAllBut(directory, keptManifests(directory, kept, isUploaded));
+  for (const [name, point] of lastCopies) {
+    deps.warn(`removed the last copy of stream ${name}, in the point from ${timeText(point)}`);
+  }
   const rewritten = rewrite(directory, kept);
-  removeAllBut(directory, rewritten);
-  const removed = all.filter((point) => !kept.includes(point));
+  removeAllBut(directory, keptManifests(directory, rewritten, isUploaded));
   return { removed, kept: rewritten, freedBytes: Math.max(0, formerBytes - usedBytes()) };
 }
 
 /**
- * Also keeps the newest point, the newest exact copy of each stream in it, and the newest point
- * that has the whole account and is not empty.
+ * Returns the newest point, the newest exact copy of each stream in it, and the newest point that
+ * has the whole account and is not empty.
  */
-function keptPoints(
-  directory: BackupDirectory,
-  points: readonly Point[],
-  fromMillis: number,
-): readonly Point[] {
-  const kept = new Set(points.filter(({ timeMillis }) => timeMillis >= fromMillis));
+function newestCopies(directory: BackupDirectory, points: readonly Point[]): ReadonlySet<Point> {
+  const kept = new Set<Point>();
   let inexact: Set<string> | null = null;
   let hasWhole = false;
   for (const point of points.toReversed()) {
@@ -64,7 +82,50 @@ function keptPoints(
       break;
     }
   }
-  return points.filter((point) => kept.has(point));
+  return kept;
+}
+
+/** Returns the last point of each stream that no kept point has, by the stream's name. */
+function lastCopiesIn(
+  directory: BackupDirectory,
+  removed: readonly Point[],
+  kept: readonly Point[],
+): ReadonlyMap<string, Point> {
+  const namesIn = (point: Point): readonly string[] => {
+    const manifest = directory.tryRead(point);
+    return manifest instanceof DamagedFileError ? [] : manifest.streams.map(({ name }) => name);
+  };
+  const last = new Map(removed.flatMap((point) => namesIn(point).map((name) => [name, point])));
+  for (const point of kept) {
+    for (const name of last.size > 0 ? namesIn(point) : []) {
+      last.delete(name);
+    }
+  }
+  return last;
+}
+
+/** Returns the points, and their former manifests back to the newest one that is uploaded. */
+function keptManifests(
+  directory: BackupDirectory,
+  points: readonly Point[],
+  isUploaded: (writtenMillis: number) => boolean,
+): readonly Point[] {
+  const versions = new Map(directory.versions().map((files) => [files[0]?.serial, files]));
+  return points.flatMap((point) => {
+    const others = (versions.get(point.serial) ?? []).filter(({ file }) => file !== point.file);
+    const kept = [point];
+    let newer = point;
+    for (const older of others) {
+      if (isUploaded(directory.read(newer).rewritten_ms || newer.timeMillis)) {
+        break;
+      }
+      if (!(directory.tryRead(older) instanceof DamagedFileError)) {
+        kept.push(older);
+        newer = older;
+      }
+    }
+    return kept;
+  });
 }
 
 /** Reads all manifests first, because the packs of a damaged one are unknown. */
@@ -84,7 +145,7 @@ function removeAllBut(directory: BackupDirectory, kept: readonly Point[]): void 
 
 /** Returns the points, of which some have a new manifest. */
 function rewrite(directory: BackupDirectory, points: readonly Point[]): readonly Point[] {
-  const { packs } = directory;
+  const { packs, deps } = directory;
   const chains = chainsOf(directory, points);
   const blocks = new Map([...chains].map(([id, chain]) => [id, compactChain(directory, chain)]));
   const moved = moveFromSparsePacks(directory, [...blocks.values()].flat(), [...chains.values()]);
@@ -103,7 +164,9 @@ function rewrite(directory: BackupDirectory, points: readonly Point[]): readonly
     const former = directory.read(point);
     const manifest: Manifest = { ...former, streams: former.streams.map(rewritten) };
     const isSame = JSON.stringify(manifest) === JSON.stringify(former);
-    return isSame ? point : directory.write(point, manifest);
+    // The time also orders the manifests of a point, so it must ascend.
+    const millis = Math.max(Math.floor(deps.clock.wallMillis()), former.rewritten_ms + 1);
+    return isSame ? point : directory.write(point, { ...manifest, rewritten_ms: millis });
   });
 }
 

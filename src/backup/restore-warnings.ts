@@ -7,6 +7,7 @@ import { parseGoDuration, parseGoTime } from "../formats/go-time.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { headerValue } from "../protocol/headers.ts";
 import type { BackupDirectory } from "./backup-directory.ts";
+import { inexactText } from "./inexact-streams.ts";
 import { readLiveSet } from "./live-sets.ts";
 import type { SavedStream } from "./manifest.ts";
 import { liveMessages } from "./message-blocks.ts";
@@ -38,7 +39,7 @@ export function restoreWarnings(
     deps.progress(`examining ${name}`, bytes);
   }
   return [
-    !exact && `stream ${name} is inexact in this point, so messages may be missing`,
+    !exact && inexactText(saved),
     expired > 0 &&
       `max_age or a TTL removes ${expired} of the ${plural(state.messages, "message")} of stream ${name} at once, unless you pass --keep-expired`,
     schedules > 0 &&

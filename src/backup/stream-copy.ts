@@ -160,6 +160,7 @@ export class StreamCopier {
       state: { ...declared, messages: live.size, last_seq: lastSequence },
       origins: snapshot.origins,
       exact: live.size === declared.messages && trailer?.isExact !== false,
+      unread: Math.max(0, declared.messages - live.size),
       incremental: trailer !== null,
       anchor: received.newest,
       consumers: this.#saveConsumers(positions ?? snapshot, base),

@@ -3,7 +3,14 @@
 
 import { atFlag } from "./backup-arguments.ts";
 import { BackupOutput } from "./backup-output.ts";
-import { create, list, prune, streamsFlag, verify } from "./backup-point-actions.ts";
+import {
+  allowInexactFlag,
+  create,
+  list,
+  prune,
+  streamsFlag,
+  verify,
+} from "./backup-point-actions.ts";
 import { restore } from "./backup-restore-action.ts";
 import { rollback } from "./backup-rollback-action.ts";
 import { type Command, type CommandDeps, type CommandLine, jsonFlag } from "./command.ts";
@@ -13,7 +20,7 @@ export const backupCommand: Command = {
   name: "backup",
   summary: "back up an account incrementally, and return it to an earlier time",
   forms: [
-    "create DIR [--streams NAMES]",
+    "create DIR [--streams NAMES] [--allow-inexact NAME]",
     "list|verify DIR",
     "prune DIR --keep AGE",
     "restore DIR [STREAM...] [--at TIME] [--as NAME]",
@@ -24,7 +31,7 @@ restore creates streams from a point, and never replaces one. rollback writes a 
 list, verify and prune need no server.`,
   flags: [jsonFlag, ...loginFlags],
   actions: {
-    create: [streamsFlag],
+    create: [streamsFlag, allowInexactFlag],
     list: [],
     verify: [],
     prune: [
@@ -32,6 +39,11 @@ list, verify and prune need no server.`,
         names: ["keep"],
         value: "AGE",
         help: "keep the points of this period, such as 4w or 1d12h",
+      },
+      {
+        names: ["upload-lag"],
+        value: "AGE",
+        help: "the time that a mounted remote may need to upload a file (default: 1h on FUSE, else 0)",
       },
     ],
     restore: [

@@ -3,18 +3,26 @@
 import { BackupApi } from "../backup/backup-api.ts";
 import { DamagedFileError } from "../backup/backup-deps.ts";
 import { BackupDirectory, type Point, timeText } from "../backup/backup-directory.ts";
+import { inexactText, mayLackSubjects } from "../backup/inexact-streams.ts";
 import type { Manifest } from "../backup/manifest.ts";
 import { createPoint } from "../backup/point-creation.ts";
 import { prunePoints } from "../backup/point-pruning.ts";
 import { verifyPoints } from "../backup/point-verification.ts";
+import { vanishedStreams } from "../backup/vanished-streams.ts";
 import { plural } from "../base/plural.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
-import { parseAgeMillis } from "../formats/age.ts";
+import { minutesOrMonthsIn, parseAgeMillis } from "../formats/age.ts";
+import { goDuration } from "../formats/go-time.ts";
 import { streamNames, withNames } from "./backup-arguments.ts";
 import type { BackupOutput } from "./backup-output.ts";
 import { logIn } from "./client-login.ts";
 import { type CommandDeps, type CommandLine, operands, requireUsage } from "./command.ts";
-import type { Flag } from "./flag-scanner.ts";
+import { type Flag, UsageError } from "./flag-scanner.ts";
+
+const maxDaysPerMonth = 31;
+/** How long a file system in user space, such as `rclone mount`, may take to upload a file. */
+const defaultUploadLagMillis = 3_600_000;
 
 export const streamsFlag: Flag = {
   names: ["streams"],
@@ -22,25 +30,47 @@ export const streamsFlag: Flag = {
   help: "save only these streams, separated by commas",
 };
 
+export const allowInexactFlag: Flag = {
+  names: ["allow-inexact"],
+  value: "NAME",
+  help: "succeed although keys of this stream may be missing; can be repeated",
+};
+
 export async function create(
   line: CommandLine,
   out: BackupOutput,
   { host }: CommandDeps,
 ): Promise<object> {
-  const lists = line.given
-    .filter(({ flag }) => flag === streamsFlag)
-    .map(({ value }) => `${value}`);
+  const lists = valuesOf(line, streamsFlag);
   const [root, further] = lists.length > 0 ? withNames(line) : [operands(line, "DIR")[0] ?? "", []];
-  const selection = streamNames([...lists.flatMap((names) => names.split(",")), ...further]);
+  const selection = streamNames([...lists, ...further]);
+  streamNames(lists.flatMap((names) => names.split(",")));
+  const allowed = streamNames(valuesOf(line, allowInexactFlag)).flatMap((names) => [
+    names,
+    ...names.split(","),
+  ]);
   using login = await logIn(host, line.flags);
   using directory = new BackupDirectory(out.backupDeps, root, "create");
   const api = new BackupApi(out.backupDeps, login);
   const { point, manifest, storedBytes, failures } = await createPoint(directory, api, selection);
-  for (const [name, reason] of failures) {
-    out.error(`cannot save stream ${name}: ${reason}`);
+  const errors = [...failures].map(([stream, error]) => ({ stream, error }));
+  for (const { stream, error } of errors) {
+    out.error(`cannot save stream ${stream}: ${error}`);
   }
-  for (const { name } of manifest.streams.filter(({ exact }) => !exact)) {
-    out.warn(`stream ${name} is inexact: messages were removed faster than it could be copied`);
+  for (const saved of manifest.streams.filter(({ exact }) => !exact)) {
+    const { name } = saved;
+    if (mayLackSubjects(saved) && !allowed.includes(name)) {
+      errors.push({ stream: name, error: inexactText(saved) });
+      out.error(`${inexactText(saved)}; --allow-inexact ${name} accepts that`);
+    } else {
+      out.warn(inexactText(saved));
+    }
+  }
+  const vanished = vanishedStreams(directory, point, manifest);
+  for (const [name, last] of vanished) {
+    out.warn(
+      `the account no longer has stream ${name}: its last copy is in the point from ${timeText(last)}, until that is pruned`,
+    );
   }
   if (manifest.streams.some(({ incremental }) => !incremental)) {
     out.warn(
@@ -52,8 +82,12 @@ export async function create(
     );
   }
   out.line(`created ${pointText(point, manifest)}; ${friendlyBytes(storedBytes)} added`);
-  const errors = [...failures].map(([stream, error]) => ({ stream, error }));
-  return { ...pointJson(point, manifest), stored_bytes: storedBytes, errors };
+  const json = { stored_bytes: storedBytes, errors, vanished: [...vanished.keys()] };
+  return { ...pointJson(point, manifest), ...json };
+}
+
+function valuesOf({ given }: CommandLine, wanted: Flag): readonly string[] {
+  return given.filter(({ flag }) => flag === wanted).map(({ value }) => `${value}`);
 }
 
 export function list(line: CommandLine, out: BackupOutput): object {
@@ -91,17 +125,34 @@ export function verify(line: CommandLine, out: BackupOutput): object {
 
 export function prune(line: CommandLine, out: BackupOutput, { host }: CommandDeps): object {
   const [root = ""] = operands(line, "DIR");
-  const keptMillis = parseAgeMillis(line.flags.get("keep") ?? "");
-  requireUsage(keptMillis !== null, "prune needs --keep with an age, such as 14d or 36h");
+  const keptMillis = keptMillisOf(line.flags.get("keep") ?? "");
+  const lagText = line.flags.get("upload-lag");
+  const givenLagMillis = lagText === undefined ? undefined : parseAgeMillis(lagText);
+  requireUsage(givenLagMillis !== null, "--upload-lag takes an age, such as 6h, or 0");
   using directory = new BackupDirectory(out.backupDeps, root, "update");
-  const { removed, kept, freedBytes } = prunePoints(
-    directory,
-    host.clock.wallMillis() - keptMillis,
-  );
+  const lagMillis = givenLagMillis ?? (host.disk.isUserSpace?.(root) ? defaultUploadLagMillis : 0);
+  const { removed, kept, freedBytes } = prunePoints(directory, keptMillis, lagMillis);
+  if (lagMillis > 0) {
+    out.line(
+      `allowing ${goDuration(lagMillis * nanosPerMilli)} for uploads (--upload-lag): a later prune removes the files that newer ones have replaced`,
+    );
+  }
   out.line(
     `removed ${plural(removed.length, "point")}, kept ${kept.length}; ${friendlyBytes(freedBytes)} freed`,
   );
   return { removed: removed.map(timeText), kept: kept.map(timeText), freed_bytes: freedBytes };
+}
+
+function keptMillisOf(text: string): number {
+  const millis = parseAgeMillis(text);
+  requireUsage(millis !== null, "prune needs --keep with an age, such as 14d or 36h");
+  const count = minutesOrMonthsIn(text);
+  if (count !== null) {
+    const months = `${Math.ceil(count * maxDaysPerMonth)}d for ${plural(count, "month")}`;
+    const minutes = `${count}m0s for ${plural(count, "minute")}`;
+    throw new UsageError(`the m in --keep is ambiguous: write ${months}, or ${minutes}`);
+  }
+  return millis;
 }
 
 function pointText(point: Point, { streams, selected, consistent, missing }: Manifest): string {
@@ -119,10 +170,14 @@ function pointText(point: Point, { streams, selected, consistent, missing }: Man
   return `${timeText(point)}  ${notes.join(", ")}`;
 }
 
-function pointJson(point: Point, { streams, ...manifest }: Manifest): object {
+function pointJson(point: Point, manifest: Manifest): object {
+  const { account, selected, consistent, missing, streams } = manifest;
   return {
     time: timeText(point),
-    ...manifest,
+    account,
+    selected,
+    consistent,
+    missing,
     streams: streams.map(({ name, state: { messages, bytes, last_seq }, exact, incremental }) => ({
       name,
       messages,

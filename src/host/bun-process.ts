@@ -9,6 +9,7 @@ import type { ProcessInfo } from "../ports/host.ts";
 import { buildCommit } from "./build-commit.ts";
 import { isAheadOfTime } from "./build-kind.ts";
 import { ownCgroup } from "./cgroup.ts";
+import { localOffsetMinutes } from "./logging/local-time.ts";
 import { kernelText } from "./system/kernel-files.ts";
 import { system } from "./system/system.ts";
 
@@ -50,6 +51,7 @@ export class BunProcess implements ProcessInfo {
   readonly hostName: string = hostname();
   readonly cores: number = availableParallelism();
   readonly memoryBytes: number = memoryBytes();
+  readonly localOffsetMinutes: typeof localOffsetMinutes = localOffsetMinutes;
   #usedMicros: number;
   #atMillis: number = performance.now();
   #bootId: string | null = null;

@@ -79,6 +79,11 @@ export interface Disk {
   measureSpace(path: string, onDone: (space: DiskSpace | null) => void): void;
   /** Identifies the volume that contains the path, following symbolic links. */
   volumeOf(path: string): number;
+  /**
+   * Whether a program in user space provides the volume (FUSE). Such a program may upload a file
+   * long after it was synced, but remove one at once. Absent or false if that is unknown.
+   */
+  isUserSpace?(path: string): boolean;
   /** Allocates a buffer for `DiskFile.overwrite`. */
   alignedBytes(length: number): Uint8Array;
   /** Returns a view of this disk for one store, with a `queue` if the system supports that. */

@@ -110,5 +110,7 @@ export interface ProcessInfo {
   profileCpu?(millis: number): Promise<Uint8Array>;
   /** The limit on the address space in bytes (`ulimit -v`). Null or absent if there is none. */
   addressSpaceLimit?(): number | null;
+  /** The minutes that the log adds to UTC at this instant. Absent if the local zone is UTC. */
+  readonly localOffsetMinutes?: (wallMillis: number) => number;
   environment(name: string): string | undefined;
 }

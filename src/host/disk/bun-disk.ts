@@ -43,7 +43,7 @@ import { kindOnDisk } from "./path-kind.ts";
 import { preallocation } from "./preallocation.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
-import { measureSpace, spaceNow } from "./volume-space.ts";
+import { isFuseVolume, measureSpace, spaceNow } from "./volume-space.ts";
 
 /** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
@@ -270,6 +270,10 @@ export class BunDisk implements Disk {
 
   volumeOf(path: string): number {
     return attempt("stat", path, () => statSync(path).dev);
+  }
+
+  isUserSpace(path: string): boolean {
+    return isFuseVolume(path);
   }
 
   #close(descriptor: number): void {

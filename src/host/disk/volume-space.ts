@@ -4,12 +4,14 @@ import { statfsSync, statSync } from "node:fs";
 import type { DiskSpace } from "../../ports/disk.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import { kernelText } from "../system/kernel-files.ts";
+import { system } from "../system/system.ts";
 import { failureOf } from "./disk-failure.ts";
 import { startFileCall, type VolumeStats } from "./disk-threads.ts";
 
 export const ext4Type = 0xef53;
 /** A container's overlay reports the blocks of the volume below it, which is usually ext4. */
 const overlayType = 0x794c_7630;
+const fuseType = 0x6573_5546;
 const capSysResource = 1 << 24;
 /** ext4 keeps a good 2% of its blocks, up to this number, even from root. */
 const ext4InternalBlocks = 4096;
@@ -97,6 +99,15 @@ export function spaceNow(path: string): DiskSpace {
       throw failure;
     }
     return unknownSpace;
+  }
+}
+
+/** Only Linux has fixed numbers for its types of file system. */
+export function isFuseVolume(path: string): boolean {
+  try {
+    return system.isLinux && statfsSync(path).type === fuseType;
+  } catch {
+    return false;
   }
 }
 

@@ -3,7 +3,6 @@
 // message may have replaced it, so another round follows with the messages stored meanwhile.
 
 import type { MessageStore } from "../store/message-store.ts";
-import type { StreamConfig } from "../stream/config/stream-config.ts";
 
 /** The backup gives up after this many rounds that were not smaller than all earlier ones. */
 const maxStalledRounds = 3;
@@ -46,19 +45,4 @@ export class BackupRounds {
   onRead(): void {
     this.#unread--;
   }
-}
-
-/** Whether a publish can remove an earlier message on its subject, as in a bucket. */
-export function replacesMessages(config: StreamConfig): boolean {
-  return config.retention === "limits" && (config.maxMessagesPerSubject > 0 || config.allowRollup);
-}
-
-/** Whether the stream is a log that loses only its oldest messages, to a limit. */
-export function isFullLog(config: StreamConfig, { state }: MessageStore): boolean {
-  const { maxMessages, maxBytes, discard } = config;
-  const messageBytes = state.bytes / Math.max(1, state.messages);
-  const isFull =
-    (maxMessages > 0 && state.messages >= maxMessages) ||
-    (maxBytes > 0 && state.bytes + 2 * messageBytes > maxBytes);
-  return isFull && discard === "old" && state.deleted === 0;
 }

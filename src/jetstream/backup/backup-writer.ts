@@ -13,6 +13,7 @@ import { goJson } from "../../formats/go-json.ts";
 import { S2StreamWriter } from "../../formats/s2-stream.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { S2Codec } from "../../ports/compression.ts";
+import { replacesMessages } from "../../protocol/replaced-messages.ts";
 import { archiveEntryNames } from "../../protocol/snapshot-extension.ts";
 import { unreadableNow } from "../api-error.ts";
 import { withStreamReplicas } from "../consumer/config/consumer-defaults.ts";
@@ -24,7 +25,7 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import { BackupError } from "./backup-error.ts";
-import { BackupRounds, isFullLog, replacesMessages } from "./backup-rounds.ts";
+import { BackupRounds } from "./backup-rounds.ts";
 import { BackupTrailer, type IncrementRequest } from "./backup-trailer.ts";
 import { consumerRecordJson } from "./consumer-record.ts";
 
@@ -152,7 +153,7 @@ export class BackupWriter {
     if (store !== this.#store) {
       throw new BackupError("the stream was closed during the backup");
     }
-    if (rounds.isExact || (isStandard && (!replacesMessages(config) || isFullLog(config, store)))) {
+    if (rounds.isExact || (isStandard && !replacesMessages(config, store.state))) {
       this.#hasAllMessages = true;
     } else if (!rounds.isStalled) {
       this.#next = rounds.lastSequence + 1;

@@ -94,17 +94,107 @@ scenario(
         await Promise.all([replaceAll(), cluster.pause(400)]);
       }
     })();
-    const point = await world.create();
+    expect(await world.failed("create --allow-inexact KV_other")).toMatch(
+      /error: stream KV_b is inexact: \d of its 8 messages were replaced.*\ncreated /,
+    );
+    const point = jsonIn(await world.done("create --allow-inexact KV_b --json"));
     isRunning = false;
     await writer;
+    expect(await world.points()).toHaveLength(3);
     expect(point.streams).toMatchObject([{ exact: false }]);
     expect(point.warnings.join()).toContain("KV_b is inexact");
     expect(await world.failed("rollback b --at 0s")).toContain(`try --at ${exact.time}`);
     await world.done("prune --keep 0s");
     expect((await world.points()).map(({ time }) => time)).toEqual([exact.time, point.time]);
-    expect(await world.done("restore", spare)).toContain("KV_b is inexact");
+    expect(await world.done("restore", spare)).toContain(
+      `KV_b is inexact: ${8 - point.streams[0].messages} of its 8 messages were replaced`,
+    );
   },
 );
+
+scenario("a full log that drops its oldest messages is inexact, but no failure", async (world) => {
+  const { cluster, machine } = world;
+  await world.addStream("LOG", { max_msgs: 8, allow_rollup_hdrs: true });
+  const replaceAll = (): Promise<unknown> =>
+    Promise.all(numbers(1, 8).map(() => world.put("log.a", world.noise(40_000))));
+  await replaceAll();
+  cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
+  using _window = smallWindow();
+  let isRunning = true;
+  const writer = (async (): Promise<void> => {
+    while (isRunning) {
+      await Promise.all([replaceAll(), cluster.pause(400)]);
+    }
+  })();
+  const { warnings } = await world.create();
+  isRunning = false;
+  await writer;
+  expect(warnings.join()).toMatch(/LOG is inexact: \d of its 8 messages were removed/);
+});
+
+scenario("a stream that has vanished is named once, and so is its last copy", async (world) => {
+  await world.addStream("AUDIT");
+  await world.addStream("OTHER");
+  await world.create();
+  await world.cluster.pause(60_000);
+  const last = await world.create();
+  await world.api("STREAM.DELETE.AUDIT");
+  expect(await world.done("create --streams OTHER")).not.toContain("AUDIT");
+  expect(await world.done("create")).toContain(
+    `no longer has stream AUDIT: its last copy is in the point from ${last.time}`,
+  );
+  expect((await world.create()).warnings).toEqual([]);
+  expect(await world.done("prune --keep 30s")).toStartWith("removed 1 point,");
+  expect(jsonIn(await world.done("prune --keep 0s --json")).warnings).toEqual([
+    `removed the last copy of stream AUDIT, in the point from ${last.time}`,
+  ]);
+});
+
+scenario("a prune refuses an age that could be months", async (world) => {
+  await world.addStream("S");
+  await world.create();
+  await world.cluster.pause(200_000);
+  await world.create();
+  expect(await world.failed("prune --keep 3m")).toContain(
+    "write 93d for 3 months, or 3m0s for 3 minutes",
+  );
+  expect(await world.done("prune --keep 3m0s")).toContain("removed 1 point,");
+});
+
+scenario("a time after both the clock and the newest point is refused", async (world) => {
+  const { cluster, machine } = world;
+  await world.addStream("S");
+  const { time } = await world.create();
+  const later = (seconds: number): string => `${Temporal.Instant.from(time).add({ seconds })}`;
+  for (const words of ["restore", "rollback b"]) {
+    expect(await world.failed(`${words} --at ${later(70)}`, spare)).toContain("is in the future");
+  }
+  expect((await world.api("STREAM.NAMES", "", spare)).total).toBe(0);
+  machine.wallOffsetMillis = -3_600_000;
+  expect(await world.done(`restore --at ${later(59)}`, spare)).toStartWith(
+    `--at is ${later(59)}\nusing the point from ${time}\n`,
+  );
+  machine.wallOffsetMillis = 0;
+  await cluster.pause(20_000);
+  expect(await world.restore(later(70))).toEqual(["S"]);
+});
+
+scenario("every name that the server accepts is saved and restored", async (world) => {
+  const names = ["注文\u3000東京", "a\u00a0b", "end\u3000", "a,b", "a\vb\x01\x7f\x85"];
+  for (const name of names) {
+    await world.api(
+      `STREAM.CREATE.${bytesAsLatin1(name)}`,
+      bytesAsLatin1(JSON.stringify({ name })),
+    );
+  }
+  await world.done("create");
+  for (const name of names) {
+    await world.done(`create --streams ${name}`);
+    await world.done(`restore ${name}`, spare);
+  }
+  const { streams } = await world.api("STREAM.NAMES", "", spare);
+  expect(new Set(streams)).toEqual(new Set(names.map(bytesAsLatin1)));
+});
 
 scenario(
   "a stream that is down is reported, and the others are saved",
@@ -221,7 +311,7 @@ scenario("a clock that is set back does not reorder the points", async (world) =
   world.machine.wallOffsetMillis = -3_600_000;
   await world.put("s.a", "newest");
   await world.create();
-  await world.done("prune --keep 1m");
+  await world.done("prune --keep 60s");
   await world.done("restore", spare);
   expect(await valuesOf(world, "S", spare)).toEqual(["s.a=newest"]);
 });
