@@ -7,6 +7,18 @@ const firstCapacity = 32;
 /** An empty table releases its arrays if they are larger than this. */
 const keptCapacity = 4096;
 
+/**
+ * An entry that is added out of order shifts at most this many others. Otherwise holes are made.
+ */
+const maxShifted = 128;
+/**
+ * The share of live entries up to which a window can supply holes. It falls each time the window is
+ * doubled, so that large windows are rarely needed.
+ */
+const firstDensity = 0.85;
+const densityStep = 0.04;
+const minDensity = 0.5;
+
 const bytesPerEntry = 33;
 const isRemoved = 1;
 const hasOwnDue = 2;
@@ -24,7 +36,8 @@ export const stepPending = 4096;
 
 /**
  * Entries are identified by their index, which is valid until the next add(). Sequences ascend.
- * Removed entries remain as holes until the space is needed.
+ * Removed entries remain as holes until the space is needed. A hole may repeat the sequence before
+ * it, so of several equal sequences only the first can be live.
  *
  *   0 ........ head ............................ end ...... capacity
  *   (free)     first live, live or hole, ...     (free)
@@ -408,7 +421,7 @@ export class Pending {
     const sequences = this.#sequences;
     let low = fromIndex;
     let high = this.#end;
-    // Sequences increase by at least one per entry, so the entry is at most this far from `low`.
+    // Sequences usually increase by at least one per entry, so the entry is rarely further away.
     const distance = sequence - (sequences[low] ?? 0);
     if (distance <= 0) {
       return low;
@@ -416,10 +429,13 @@ export class Pending {
     if (distance < high - low) {
       // `| 0` makes the engine treat the index as an integer.
       const guess = low + (distance | 0);
-      if (sequences[guess] === sequence) {
+      if ((sequences[guess] ?? 0) < sequence) {
+        low = guess + 1;
+      } else if ((sequences[guess - 1] ?? 0) < sequence) {
         return guess;
+      } else {
+        high = guess;
       }
-      high = guess;
     }
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -438,9 +454,20 @@ export class Pending {
    */
   #openHole(sequence: number): number {
     this.#unshare();
+    for (;;) {
+      const index = this.#lowerBound(sequence);
+      const opened = this.#shiftToHole(index);
+      if (opened !== -1) {
+        return opened;
+      }
+      this.#makeHoles(index);
+    }
+  }
+
+  /** Returns the index of the gap, or -1 if no hole is near. */
+  #shiftToHole(index: number): number {
     const flags = this.#flags;
-    const index = this.#lowerBound(sequence);
-    for (let below = index - 1, above = index; ; below--, above++) {
+    for (let below = index - 1, above = index; above <= index + maxShifted; below--, above++) {
       // The entry at `index` may be the hole of an earlier delivery of this sequence, which must be
       // reused.
       if (above === this.#end || ((flags[above] ?? 0) & isRemoved) !== 0) {
@@ -453,6 +480,69 @@ export class Pending {
         this.#move(below, below + 1, index);
         return index - 1;
       }
+    }
+    return -1;
+  }
+
+  /**
+   * Spreads the entries of the smallest window around `index` that has enough holes, as a packed
+   * memory array does. A window may reach beyond the end. If the arrays are too short for that,
+   * they are only enlarged.
+   */
+  #makeHoles(index: number): void {
+    for (let width = 4 * maxShifted, density = firstDensity; ; width *= 2) {
+      const from = Math.max(this.#head, index - width / 2);
+      const end = Math.min(this.#end, from + width);
+      const needed = Math.ceil(this.#countLive(from, end) / density);
+      const to = Math.max(end, from + needed);
+      if (needed <= width && to < this.#sequences.length) {
+        this.#spread(from, index, to);
+        return;
+      }
+      if (needed <= width) {
+        this.#closeHoles();
+        this.#resize(Math.max(this.#sequences.length, 3 * this.#size));
+        return;
+      }
+      density = Math.max(minDensity, density - densityStep);
+    }
+  }
+
+  #countLive(from: number, to: number): number {
+    const flags = this.#flags;
+    let holes = 0;
+    for (let index = from; index < to; index++) {
+      holes += (flags[index] ?? 0) & isRemoved;
+    }
+    return to - from - holes;
+  }
+
+  /**
+   * Half of the window's holes go before the live entry at `index`, where the next message of the
+   * same key is likely to be added. The others are distributed evenly.
+   */
+  #spread(from: number, index: number, to: number): void {
+    const before = this.#countLive(from, index);
+    const live = this.#pack(from, Math.min(to, this.#end), from) - from;
+    const even = Math.floor((to - from - live) / 2);
+    const gap = to - from - live - even;
+    let above = to;
+    for (let rank = live - 1; rank >= 0; rank--) {
+      const at = from + rank + Math.floor(((rank + 1) * even) / live) + (rank < before ? 0 : gap);
+      this.#copy(from + rank, at);
+      this.#markHoles(at + 1, above);
+      above = at;
+    }
+    this.#markHoles(from, above);
+    this.#end = Math.max(this.#end, to);
+    this.#head = this.#liveFrom(this.#head);
+  }
+
+  /** The holes get the highest sequence that can be added before the live entry at `to`. */
+  #markHoles(from: number, to: number): void {
+    for (let index = from; index < to; index++) {
+      this.#sequences[index] = (this.#sequences[to] ?? 0) - 1;
+      this.#flags[index] = isRemoved;
     }
   }
 
@@ -480,23 +570,30 @@ export class Pending {
       return;
     }
     this.#unshare();
-    let to = 0;
-    for (let from = this.#head; from < this.#end; from++) {
-      if (((this.#flags[from] ?? 0) & isRemoved) !== 0) {
-        continue;
-      }
-      if (to !== from) {
-        this.#sequences[to] = this.#sequences[from] ?? 0;
-        this.#consumerSequences[to] = this.#consumerSequences[from] ?? 0;
-        this.#times[to] = this.#times[from] ?? 0;
-        this.#deliveries[to] = this.#deliveries[from] ?? 0;
-        this.#turns[to] = this.#turns[from] ?? 0;
-        this.#flags[to] = this.#flags[from] ?? 0;
-      }
-      to++;
-    }
+    this.#end = this.#pack(this.#head, this.#end, 0);
     this.#head = 0;
-    this.#end = to;
+  }
+
+  /** Moves the live entries of a range down to `target`, and returns their new end. */
+  #pack(start: number, end: number, target: number): number {
+    let to = target;
+    for (let from = start; from < end; from++) {
+      if (((this.#flags[from] ?? 0) & isRemoved) === 0) {
+        this.#copy(from, to++);
+      }
+    }
+    return to;
+  }
+
+  #copy(from: number, to: number): void {
+    if (to !== from) {
+      this.#sequences[to] = this.#sequences[from] ?? 0;
+      this.#consumerSequences[to] = this.#consumerSequences[from] ?? 0;
+      this.#times[to] = this.#times[from] ?? 0;
+      this.#deliveries[to] = this.#deliveries[from] ?? 0;
+      this.#turns[to] = this.#turns[from] ?? 0;
+      this.#flags[to] = this.#flags[from] ?? 0;
+    }
   }
 
   #resize(capacity: number): void {

@@ -1,9 +1,10 @@
 // Tests the table of unacknowledged messages: its columns, the order in which they time out, and
 // its memory use.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { Pending } from "../../../../../src/jetstream/consumer/ack/pending.ts";
 import { Redelivery } from "../../../../../src/jetstream/consumer/ack/redelivery.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 
 const million = 1_000_000;
 
@@ -51,6 +52,58 @@ test("a sequence that is added late is inserted in order", () => {
   expect(sequencesOf(pending)).toEqual([1, 5, 7, 9]);
   expect(pending.firstFrom(6)).toBe(pending.find(7));
   expect(pending.firstFrom(10)).toBe(-1);
+});
+
+/**
+ * The sequences of a fair consumer's deliveries, if `keys` floods were stored one after another.
+ */
+function inRotation(at: number, keys: number, firstSequence = 1): number {
+  return firstSequence + (at % keys) * million + Math.floor(at / keys);
+}
+
+test.each([2, 7, 300])("entries of %d floods are added in turns, and removed", (keys) => {
+  const random = new SimulatedRandom(keys);
+  const pending = new Pending();
+  const model: Map<number, number> = new Map();
+  const wrong: number[] = [];
+  const sequenceAt = (at: number): number => inRotation(at, keys, 2 ** 53 - 400 * million);
+  for (let at = 0; at < 30_000; at++) {
+    pending.add(sequenceAt(at), at, at, 1 + (at % 2));
+    model.set(sequenceAt(at), at);
+    // Some of these are not added yet, and some are added again.
+    const other = sequenceAt(random.below(at + 1000));
+    const index = pending.find(other);
+    if ((index === -1 ? undefined : pending.time(index)) !== model.get(other)) {
+      wrong.push(other);
+    }
+    if (index !== -1 && at % 10_000 > 6000) {
+      pending.remove(index);
+      model.delete(other);
+      if (random.isOne(3)) {
+        pending.add(other, at, at);
+        model.set(other, at);
+      }
+    }
+  }
+  expect(wrong).toEqual([]);
+  expect(sequencesOf(pending)).toEqual([...model.keys()].sort((one, other) => one - other));
+  expect(pending.memoryBytes).toBeLessThan(200 * pending.size);
+});
+
+test.each([2, 1000])("adding %d floods in turns shifts few entries", (keys) => {
+  const pending = new Pending();
+  let shifted = 0;
+  const { copyWithin } = Float64Array.prototype;
+  using spy = spyOn(Float64Array.prototype, "copyWithin");
+  spy.mockImplementation(function (this: Float64Array<ArrayBuffer>, to, start, end = 0) {
+    shifted += end - start;
+    spy.mockClear();
+    return copyWithin.call(this, to, start, end) as Float64Array<ArrayBuffer>;
+  });
+  for (let at = 0; at < 50_000; at++) {
+    pending.add(inRotation(at, keys), at, at);
+  }
+  expect(shifted / pending.size).toBeLessThan(200);
 });
 
 test("one old entry does not retain memory for all later entries", () => {
