@@ -29,6 +29,13 @@ export const extensionKeys = {
     limit: "midge.order.limit",
     longestBlocked: "midge.order.longest_blocked",
   },
+  /** Consumer info has these for a fair consumer. */
+  fairStatus: {
+    status: "midge.fair.status",
+    waitingKeys: "midge.fair.waiting_keys",
+    limit: "midge.fair.limit",
+    topKeys: "midge.fair.top_keys",
+  },
 } as const;
 
 /** Stream info has keys with this prefix for a tiered stream. */
@@ -44,7 +51,8 @@ export function isStatusKey(key: string): boolean {
   return (
     key.startsWith(tierStatusPrefix) ||
     keysOf("deadLetterStatus").includes(key) ||
-    keysOf("orderStatus").includes(key)
+    keysOf("orderStatus").includes(key) ||
+    keysOf("fairStatus").includes(key)
   );
 }
 

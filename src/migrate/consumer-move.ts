@@ -78,11 +78,15 @@ export async function consumersWithState(
 }
 
 /**
- * With order per key or dead letters, a message may be unfinished although no acknowledgement is
- * awaited.
+ * With order per key, dead letters or passed messages, a message may be unfinished although no
+ * acknowledgement is awaited.
  */
-export function isSettled({ config, unacknowledged }: Consumer): boolean {
-  return unacknowledged === 0 && Object.keys(ownMetadata(config, "midge.")).length === 0;
+export function isSettled({ config, unacknowledged, info }: Consumer): boolean {
+  return (
+    unacknowledged === 0 &&
+    !info.has("passed_messages") &&
+    Object.keys(ownMetadata(config, "midge.")).length === 0
+  );
 }
 
 /**
@@ -339,7 +343,12 @@ function endingAt(record: JsonObject, last: number): JsonObject {
       ? { ...fields.object(key), delivered: pair("delivered"), ack_floor: pair("ack_floor") }
       : undefined;
   };
-  return { ...record, state: limited("state"), midge_state: limited("midge_state") };
+  return {
+    ...record,
+    state: limited("state"),
+    midge_state: limited("midge_state"),
+    midge_fair_state: limited("midge_fair_state"),
+  };
 }
 
 /** The pauses that the consumers' owners have set, by consumer. */

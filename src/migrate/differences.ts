@@ -161,8 +161,8 @@ function stateDifferences({ config, messages }: StreamInfo, consumer: Consumer):
   const found: Difference[] = [];
   const aboveFloor = (key: string): number =>
     fieldsIn(info, "delivered").number(key, 0) - fieldsIn(info, "ack_floor").number(key, 0);
-  // With order per key, a later message may have an earlier consumer sequence.
-  const delivered = info.has("key_order")
+  // With order per key or fairness, a later message may have an earlier consumer sequence.
+  const delivered = ["key_order", "fair", "passed_messages"].some((field) => info.has(field))
     ? aboveFloor("stream_seq")
     : Math.min(aboveFloor("stream_seq"), aboveFloor("consumer_seq"));
   const finished = delivered - unacknowledged;

@@ -13,6 +13,7 @@ import type {
   ConsumerStatus,
   PriorityGroupStatus,
 } from "../consumer/consumer-status.ts";
+import { fairStatusJson, fairStatusMetadata } from "../consumer/order/fair-status.ts";
 import { orderStatusJson, orderStatusMetadata } from "../consumer/order/order-status.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -65,9 +66,10 @@ export function consumerInfoJson(
   const shown = isList
     ? config.metadata
     : withDeadLetterStatus(reportedMetadata(config.metadata, context), repeated?.deadLetters);
-  const metadata = repeated?.keyOrder
+  const ordered = repeated?.keyOrder
     ? { ...shown, ...orderStatusMetadata(repeated.keyOrder) }
     : shown;
+  const metadata = repeated?.fair ? { ...ordered, ...fairStatusMetadata(repeated.fair) } : ordered;
   return {
     stream_name: access.name,
     name: consumer.name,
@@ -92,6 +94,8 @@ export function consumerInfoJson(
       ? { stream_seq: oldest.sequence, seconds: Math.floor(oldest.seconds) }
       : undefined,
     key_order: keyOrder ? orderStatusJson(keyOrder) : undefined,
+    fair: status.fair ? fairStatusJson(status.fair) : undefined,
+    passed_messages: omitEmpty(status.passed ?? 0),
     dead_letters: deadLetters
       ? { waiting: deadLetters.waiting, problem: omitEmpty(deadLetters.problem) }
       : undefined,

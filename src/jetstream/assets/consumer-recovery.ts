@@ -105,16 +105,10 @@ export function restoredSnapshot(
   { config: wanted, state }: RestoredConsumer,
   config: ConsumerConfig,
 ): Uint8Array {
-  const keyOrder = keyOrderOf(config);
-  const {
-    store,
-    config: { retention },
-  } = stream;
-  const mayHaveBacklog =
-    keyOrder !== null || (retention === "workqueue" && config.ackPolicy === "explicit");
-  const order = mayHaveBacklog
-    ? { blocksOnFailure: keyOrder?.blocksOnFailure === true, store }
-    : null;
+  const { store } = stream;
+  const blocksOnFailure = keyOrderOf(config)?.blocksOnFailure === true;
+  // A consumer that is no longer fair may still have a backlog.
+  const order = config.ackPolicy === "explicit" ? { blocksOnFailure, store } : null;
   // The consumer may have been saved after the last restored message, and must skip no new one.
   const resume = Math.min(state.resume ?? 0, store.state.lastSequence);
   return snapshotOfBackup(

@@ -45,8 +45,12 @@ export interface CoreOwner extends StreamListener {
   } | null;
 }
 
-/** The part of ordering per key that acknowledgements, dead letters and removals use. */
+/** The part of `KeyOrder` that deliveries, acknowledgements, dead letters and removals use. */
 export interface CoreOrder {
+  /** See `KeyOrderConfig`. */
+  readonly isStrict: boolean;
+  readonly isFair: boolean;
+  overtakes(sequence: number, view: MessageView): boolean;
   onPurged(): void;
   onLeft(sequence: number): void;
   retry(sequence: number): void;
@@ -70,7 +74,7 @@ export class OwnedCore implements RemovalObserver {
   readonly stateStore: ConsumerStore;
   /** Null if there is no rate limit or replay pacing. */
   pacing: Pacing | null = null;
-  /** Null unless the consumer orders by key. */
+  /** Null unless the consumer orders by key or is fair. */
   order: CoreOrder | null = null;
   /** Null until the consumer misses a message. */
   missed: MissedMessages | null = null;

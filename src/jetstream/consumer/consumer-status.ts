@@ -4,6 +4,7 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import { atMostInt64 } from "../../formats/go-json.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
+import type { FairStatus } from "./order/fair-status.ts";
 import type { KeyOrderStatus } from "./order/order-status.ts";
 import type { ConsumerLedger } from "./state/consumer-ledger.ts";
 import type { ConsumerActivity } from "./state/consumer-state.ts";
@@ -45,6 +46,10 @@ export interface ConsumerStatus {
   readonly deadLetters?: DeadLetterStatus | null;
   /** Null unless the consumer orders by key. */
   readonly keyOrder?: KeyOrderStatus | null;
+  /** Null unless the consumer is fair. Only its leader knows the keys. */
+  readonly fair?: FairStatus | null;
+  /** The undelivered messages that the consumer has passed, if it does not order by key. */
+  readonly passed?: number;
 }
 
 /**
@@ -72,6 +77,8 @@ export function storedStatus(
   };
   const pauseLeft = (config.pauseUntilNanos ?? wallNanos) - wallNanos;
   const [group] = config.priorityGroups;
+  const { order } = ledger;
+  const isOrdered = order !== null && keyOrderOf(config)?.isStrict === true;
   return {
     delivered: positionOf(ledger.deliveredConsumer, ledger.deliveredStream, lastDelivered),
     ackFloor: positionOf(ledger.exactFloorConsumer, ledger.floorStream, lastAcknowledged),
@@ -82,13 +89,15 @@ export function storedStatus(
     isPushBound: false,
     pauseRemainingNanos: pauseLeft > 0n ? atMostInt64(pauseLeft) : 0n,
     priorityGroups: group === undefined ? [] : [{ group, pinnedClientId: "", pinnedNanos: null }],
-    keyOrder: ledger.order &&
-      keyOrderOf(config) && {
-        keysInFlight: ledger.pending.size,
-        backlogged: ledger.order.backlogged.size,
-        blockedKeys: ledger.order.blocked.size,
-        limit: "",
-        longestBlocked: [],
-      },
+    passed: isOrdered ? 0 : (order?.backlogged.size ?? 0),
+    keyOrder: isOrdered
+      ? {
+          keysInFlight: ledger.pending.size,
+          backlogged: order.backlogged.size,
+          blockedKeys: order.blocked.size,
+          limit: "",
+          longestBlocked: [],
+        }
+      : null,
   };
 }

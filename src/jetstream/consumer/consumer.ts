@@ -26,7 +26,7 @@ import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
 import { type ConsumerConfig, feedsCopy, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
-import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
+import { keyOrderOf, keyOrderWarning } from "./config/key-order-config.ts";
 import { type CoreOwner, OwnedCore } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import { ConsumerPause } from "./consumer-pause.ts";
@@ -72,6 +72,7 @@ import {
   hasFilter,
   type OnPrepared,
   prepareFilterChange,
+  preparesFilterChange,
 } from "./work-queue/filter-change.ts";
 import {
   type FormerFilter,
@@ -157,11 +158,30 @@ export class Consumer implements StreamListener, CoreOwner {
         deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
       );
     }
-    const keyOrder = keyOrderOf(deps.config);
-    this.#order = keyOrder && new KeyOrder(core, keyOrder.source);
+    this.#chooseOrder();
+    this.#passedJobs = passedJobsOf(core);
+  }
+
+  /**
+   * Creates the part that chooses the first deliveries, unless the present one suits the
+   * configuration. Returns whether it did. The caller must then start it.
+   */
+  #chooseOrder(): boolean {
+    const core = this.#core;
+    const config = keyOrderOf(core.config);
+    const former = this.#order;
+    if (config === null ? former === null : former?.adopt(config) === true) {
+      return false;
+    }
+    former?.stop();
+    this.#order = config && new KeyOrder(core, config);
     core.order = this.#order;
     core.cursor.order = this.#order;
+    if (core.ledger.order !== null) {
+      core.ledger.order.listener = this.#order;
+    }
     this.#passedJobs = passedJobsOf(core);
+    return true;
   }
 
   get config(): ConsumerConfig {
@@ -204,10 +224,11 @@ export class Consumer implements StreamListener, CoreOwner {
     core.stateStore.started();
     this.#applySettings();
     this.#warnOfIgnoredKeys();
-    const unordered = checkKeyOrder(core.config);
+    const unordered = keyOrderWarning(core.config);
     if (unordered !== null) {
-      core.warn(`delivers without ordering per key: ${unordered.description}`);
+      core.warn(unordered);
     }
+    this.#chooseOrder();
     this.#passedJobs?.start();
     this.#order?.start();
     this.#order?.onConfigured();
@@ -380,11 +401,11 @@ export class Consumer implements StreamListener, CoreOwner {
   // --- API requests
 
   /**
-   * Calls back with the configuration to store for an update. If the filter of a work queue's
-   * consumer changes, delivery waits for `update` or `cancelUpdate`.
+   * Calls back with the configuration to store for an update. If the filter of a fair consumer or
+   * a work queue's consumer changes, delivery waits for `update` or `cancelUpdate`.
    */
   prepareUpdate(wanted: ConsumerConfig, onPrepared: OnPrepared): void {
-    if (this.#deps.stream.config.retention !== "workqueue" || hasFilter(wanted, this.#filter)) {
+    if (!preparesFilterChange(this.#core) || hasFilter(wanted, this.#filter)) {
       onPrepared(accepted(withFormerFilters(wanted, this.config)));
     } else {
       this.#core.isRefiltering = true;
@@ -431,6 +452,11 @@ export class Consumer implements StreamListener, CoreOwner {
       core.advisories.paused(this.#delivery.isPaused, config.pauseUntilNanos);
     }
     this.#refilter();
+    // The keys are read with the new filter, which some backlogged messages need.
+    if (this.#chooseOrder()) {
+      this.#passedJobs?.start();
+      this.#order?.start();
+    }
     if (config.sourcing) {
       this.reset(0n, () => undefined);
     }
@@ -492,6 +518,7 @@ export class Consumer implements StreamListener, CoreOwner {
       })),
       deadLetters: this.deadLetters?.status ?? null,
       keyOrder: stored.keyOrder ? { ...stored.keyOrder, ...this.#order?.status } : null,
+      fair: this.#order?.isFair === true ? this.#order.fairStatus : null,
     };
   }
 
@@ -575,10 +602,19 @@ export class Consumer implements StreamListener, CoreOwner {
 
   onStored(_lastSequence: number): void {
     this.#pumpInTime();
+    this.#updateKeys();
+  }
+
+  /** A fair consumer follows its stream at the end of the turn, even if it delivers nothing. */
+  #updateKeys(): void {
+    if (this.#order?.isFair === true) {
+      this.touch();
+    }
   }
 
   onRemoved(sequence: number, isPurged = false, limit: StreamLimit | null = null): void {
     followRemoval(this.#core, sequence, isPurged, limit);
+    this.#updateKeys();
   }
 
   onExpiring(below: number): void {

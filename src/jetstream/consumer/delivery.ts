@@ -131,7 +131,10 @@ export class Delivery {
     }
     const waitsForMessages =
       ended === outcome.nothingLeft || ended === outcome.noReceiver || ended === outcome.keysBusy;
-    this.#setAwake(waitsForMessages && this.#receiver.isReady);
+    // A fair consumer reads new messages even if no client is ready.
+    this.#setAwake(
+      (waitsForMessages && this.#receiver.isReady) || this.#core.order?.isFair === true,
+    );
   }
 
   /** Called at the end of a turn. Sends the turn's deferred deliveries once they are committed. */
@@ -166,7 +169,7 @@ export class Delivery {
       this.#pumpAgain();
       return false;
     }
-    this.#isDeferring = core.order !== null || !lease.isValidAt(core.now);
+    this.#isDeferring = core.order?.isStrict === true || !lease.isValidAt(core.now);
     if (!this.#isDeferring) {
       core.sender.deferred?.sendAll();
     }
@@ -256,11 +259,11 @@ export class Delivery {
   #step(stored: number, max: number, now: number): number {
     const core = this.#core;
     const { ledger, cursor } = core;
-    const index = ledger.redelivery.queued > 0 ? ledger.redelivery.peek() : -1;
     let deliveries = 1;
     let consumerSequence = ledger.deliveredConsumer + 1;
     // Sending a message can run another consumer's step, so this is set for each one.
     view.needsBody = !core.config.headersOnly;
+    const index = ledger.redelivery.queued > 0 ? this.#nextRedelivery() : -1;
     if (index !== -1) {
       const { store } = core.deps.stream;
       const sequence = ledger.pending.sequence(index);
@@ -299,6 +302,13 @@ export class Delivery {
       this.#receiver.delivered(size, now, this.#isDeferring);
     }
     return size;
+  }
+
+  /** Returns the pending entry to redeliver, or -1 if a first delivery goes before it. */
+  #nextRedelivery(): number {
+    const { ledger, order } = this.#core;
+    const index = ledger.redelivery.peek();
+    return index !== -1 && order?.overtakes(ledger.pending.sequence(index), view) ? -1 : index;
   }
 
   /**

@@ -87,7 +87,11 @@ export function readNext(
 ): ReadResult {
   try {
     const isFound =
-      searchFrom <= upTo && store.next(filter, searchFrom, into) && into.sequence <= upTo;
+      searchFrom <= upTo &&
+      (into.needsContent
+        ? store.next(filter, searchFrom, into)
+        : store.describeNext(filter, searchFrom, into)) &&
+      into.sequence <= upTo;
     return resultOf(store, isFound, from, isFound ? into.sequence : upTo + 1);
   } catch (failure) {
     return unavailableOrRethrow(failure);

@@ -47,6 +47,8 @@ export class MessageView {
   isCold = false;
   /** If this is false, a read may leave the body out of `bytes`. It still sets `bodyLength`. */
   needsBody = true;
+  /** If this is false, `readNext` only describes the message, and so never downloads it. */
+  needsContent = true;
 
   constructor(coldMode: ColdMode = "blocking") {
     this.coldMode = coldMode;

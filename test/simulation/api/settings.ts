@@ -154,6 +154,7 @@ export type ConsumerKind = "pull" | "push" | "unread";
 
 export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Setting[] {
   const ordered = { "midge.order.key": "subject" };
+  const fair = { "midge.fair.key": "subject" };
   const own: Readonly<Record<ConsumerKind, readonly Setting[]>> = {
     pull: [
       oneOf("max_waiting", 1, 512),
@@ -175,6 +176,7 @@ export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Set
       [{ priority_policy: "pinned_client", priority_groups: ["g"], priority_timeout: hourNanos }],
       [{ deliver_policy: "last_per_subject", filter_subject: "A.*", filter_subjects: [] }],
       [{ deliver_subject: "unread", deliver_group: "g" }],
+      oneOf("metadata", fair, { ...fair, "midge.fair.max_in_flight": "2" }),
     ],
   };
   return [

@@ -22,9 +22,11 @@ test.each([
 });
 
 test.each(["stream", "consumer"] as const)("the valid keys of a %s are not reported", (kind) => {
-  const { migration, orderStatus, deadLetterStatus } = extensionKeys;
+  const { migration, orderStatus, fairStatus, deadLetterStatus } = extensionKeys;
   const settings = settingsOf(kind).map(({ key }) => key);
-  const own = [settings, migration, orderStatus, deadLetterStatus].flatMap(Object.values);
+  const own = [settings, migration, orderStatus, fairStatus, deadLetterStatus].flatMap(
+    Object.values,
+  );
   const others = ["midge.tier.status.objects", "_nats.ver", "owner", "midgets", "bridge.reads"];
   expect(ignoredKeyWarnings(kind, metadataOf([...own, ...others]))).toEqual([]);
 });

@@ -1,6 +1,9 @@
-// Orders a consumer's first deliveries per key. A message whose key is busy is backlogged, and a
-// key is freed only when the change that ended its message is durable. The ledger persists which
-// messages are backlogged; their keys are read from the stream.
+// Chooses a consumer's first deliveries by key, for ordering per key and for fairness. The ledger
+// persists which messages are backlogged; their keys are read from the stream.
+//
+// With ordering, a message whose key is busy is backlogged, and a key is freed only when the change
+// that ended its message is durable. With fairness, every message is backlogged, and the key with
+// the fewest messages in flight is served next.
 
 import { assert } from "../../../base/assert.ts";
 import { millisPerSecond } from "../../../base/time-units.ts";
@@ -14,33 +17,57 @@ import { MessageView } from "../../store/message-view.ts";
 import { ReadRetry } from "../../store/read-waits.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { ackPrefix } from "../ack/ack-subject.ts";
-import type { KeySource } from "../config/key-order-config.ts";
+import { choosesAlike, type KeyOrderConfig } from "../config/key-order-config.ts";
 import type { ConsumerCore, CoreOrder } from "../consumer-core.ts";
 import type { CursorOrder } from "../cursor.ts";
 import { maxBackloggedSetBytes, type OrderState } from "../state/order-state.ts";
+import type { FairStatus } from "./fair-status.ts";
 import { type Key, KeyQueues } from "./key-queues.ts";
 import { MessageKey } from "./message-key.ts";
 import { type BusyKey, type KeyOrderStatus, maxKeysShown, shownKey } from "./order-status.ts";
+import { ReadAhead } from "./read-ahead.ts";
+import { TopKeys } from "./top-keys.ts";
 
 /**
- * The most keys that an ordered consumer tracks at once. A message with a further key waits until
- * one of them is finished.
+ * The most keys that an ordered or fair consumer tracks at once. A message with a further key waits
+ * until one of them is finished.
  */
 const maxKeys = 500_000;
 /** The memory use of the backlogged messages is checked after this many additions. */
 const memoryCheckInterval = 4096;
-/** The most messages that an ordered consumer reads in one turn to find their keys. */
+/** The most messages that an ordered or fair consumer reads in one turn to find their keys. */
 const maxReadsPerTurn = 8192;
 /** The number of reads between checks of the turn's time budget. */
 const readsAtATime = 512;
 /** A key's backlog is checked for consecutive messages each time it has grown by this many. */
 const burstCheckInterval = 4096;
+/** The most consecutive messages that a fair consumer lists at once without reading them. */
+const maxListedBurst = 32_768;
+/** A fair consumer notes the text of a key with this many messages, while it has one in memory. */
+const namedFromListed = 256;
+/**
+ * A fair consumer's key gets a message only while it has fewer in flight than this many times the
+ * unused part of `max_ack_pending`. Otherwise the delayed retries of one key could stop all others.
+ */
+const headroomFactor = 8;
 const logIntervalMillis = 60_000;
 
 /** All consumers in the process share this view for messages that they read only for their keys. */
 const passing: MessageView = new MessageView();
+/** Fair consumers use this view instead, because they read far from their deliveries. */
+const ahead: MessageView = new MessageView("ahead");
+ahead.needsBody = false;
 
 export class KeyOrder implements CursorOrder, CoreOrder {
+  readonly isStrict: boolean;
+  readonly isFair: boolean;
+  #config: KeyOrderConfig;
+  /** Null unless the consumer is fair. */
+  readonly #readAhead: ReadAhead | null;
+  #topKeys: TopKeys | null = null;
+  readonly #keyView: MessageView;
+  /** The consumer sequence of the last first delivery that went before a due redelivery. */
+  #overtookAt = 0;
   readonly #core: ConsumerCore;
   readonly #state: OrderState;
   readonly #messageKey: MessageKey;
@@ -68,16 +95,35 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   #offered: Key | null = null;
   #offeredHash = 0;
   #addedSinceCheck = 0;
+  #addedAhead = 0;
   #limit = "";
   #loggedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(core: ConsumerCore, source: KeySource) {
+  constructor(core: ConsumerCore, config: KeyOrderConfig) {
+    this.isStrict = config.isStrict;
+    this.isFair = config.isFair;
+    this.#config = config;
+    this.#readAhead = config.isFair ? new ReadAhead(core, () => this.#readAllNew()) : null;
+    this.#keyView = config.isFair ? ahead : passing;
     this.#core = core;
     this.#state = core.ledger.orderByKey();
-    this.#messageKey = new MessageKey(source, core.deps.random);
+    this.#messageKey = new MessageKey(config.source, core.deps.random);
     this.#retry = new ReadRetry(core.deps.timers);
-    this.#queues = new KeyQueues(this.#state.backlogged);
-    this.#state.onLeft = (sequence): void => this.onLeft(sequence);
+    this.#queues = this.#newQueues();
+  }
+
+  #newQueues(): KeyQueues {
+    return new KeyQueues(this.#state.backlogged, this.#config.maxInFlight, this.isFair);
+  }
+
+  /** Applies changed settings. Returns false if they need a new instance instead. */
+  adopt(config: KeyOrderConfig): boolean {
+    if (!choosesAlike(config, this.#config)) {
+      return false;
+    }
+    this.#config = config;
+    this.#queues.setCapacity(config.maxInFlight, this.#occupants.values());
+    return true;
   }
 
   get backlogged(): number {
@@ -87,13 +133,13 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   /** Derives the keys from the ledger, after it was recovered or reset. */
   start(): void {
     const { pending, exceeded } = this.#core.ledger;
-    const occupants = [...exceeded.keys()];
+    const occupants = this.isStrict ? [...exceeded.keys()] : [];
     for (let index = pending.first(); index !== -1; index = pending.after(index)) {
       occupants.push(pending.sequence(index));
     }
     this.#unreadOccupants = occupants.sort((one, other) => other - one);
     this.#occupants.clear();
-    this.#queues = new KeyQueues(this.#state.backlogged);
+    this.#queues = this.#newQueues();
     this.#unreadFrom = this.backlogged > 0 ? 1 : 0;
     this.#phase = "readingOccupants";
     this.#work();
@@ -101,6 +147,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
 
   stop(): void {
     this.#retry[Symbol.dispose]();
+    this.#readAhead?.stop();
   }
 
   // --- delivery
@@ -111,7 +158,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     }
     const { ledger, deps, owner } = this.#core;
     const queues = this.#queues;
+    this.#readBeforeDelivery();
     for (let key = queues.nextReady(); key !== null; key = queues.nextReady()) {
+      if (!this.#hasHeadroom(key)) {
+        break;
+      }
       const result = readMessage(deps.stream.store, queues.firstOf(key), view);
       if (result !== "absent") {
         this.#offered = key;
@@ -120,7 +171,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       ledger.dropBacklogged(queues.firstOf(key));
     }
     this.#offered = null;
-    const result = this.#unreadFrom > 0 ? "later" : this.#readNew(view);
+    if (queues.isDroppingRemoved) {
+      owner.wantPump();
+      return "later";
+    }
+    const result = this.#readNext(view);
     if (queues.isStarved) {
       owner.touch();
     }
@@ -130,9 +185,57 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return result === "absent" && isImminent ? "later" : result;
   }
 
-  /** Reads on in the stream until a message has a free key, and adds the others to the backlog. */
+  #readNext(view: MessageView): ReadResult | "later" {
+    if (this.#unreadFrom > 0 || this.#readAhead?.isBehind === true) {
+      return "later";
+    }
+    return this.isFair ? "absent" : this.#readNew(view);
+  }
+
+  /** New messages must be queued after the backlogged ones. */
+  get #mayReadAhead(): boolean {
+    return this.#phase === "running" && !this.#awaitsPurge && this.#unreadFrom === 0;
+  }
+
+  #readBeforeDelivery(): void {
+    if (this.#limit === "" && this.#mayReadAhead) {
+      this.#readAhead?.beforeDelivery();
+    }
+  }
+
+  #hasHeadroom({ occupants }: Key): boolean {
+    const { config, ledger } = this.#core;
+    const free = config.maxAckPending - ledger.pending.size;
+    return this.isStrict || config.maxAckPending <= 0 || occupants < free * headroomFactor;
+  }
+
+  /**
+   * Whether `read` has a first delivery that goes before the redelivery of this message. One may
+   * precede each redelivery, if its key has fewer messages in flight.
+   */
+  overtakes(sequence: number, view: MessageView): boolean {
+    const core = this.#core;
+    const { deliveredConsumer } = core.ledger;
+    if (this.isStrict || core.isFull || deliveredConsumer === this.#overtookAt) {
+      return false;
+    }
+    this.#readBeforeDelivery();
+    const occupants = this.#occupants.get(sequence)?.occupants ?? 0;
+    const hasFewer = (this.#queues.nextReady()?.occupants ?? occupants) < occupants;
+    return hasFewer && this.read(view) === "found";
+  }
+
+  #readAllNew(): ReadResult | "later" {
+    ahead.needsContent = !this.#messageKey.followsFromSubject;
+    return this.#readNew(ahead);
+  }
+
+  /**
+   * Reads on in the stream and adds the messages to the backlog. Unless the consumer is fair, it
+   * stops at a message whose key is free.
+   */
   #readNew(view: MessageView): ReadResult | "later" {
-    const { cursor, ledger, owner } = this.#core;
+    const { cursor, owner } = this.#core;
     const queues = this.#queues;
     this.#limit = "";
     for (let reads = 1; this.#mayRead(reads); reads++) {
@@ -141,23 +244,39 @@ export class KeyOrder implements CursorOrder, CoreOrder {
         return result;
       }
       this.#offeredHash = this.#messageKey.hashOf(view);
-      const key = queues.find(this.#offeredHash);
-      if (key === undefined ? this.#hasTooManyKeys() : this.#isBacklogFull()) {
+      const known = queues.find(this.#offeredHash);
+      if (known === undefined && this.#hasTooManyKeys()) {
         return "absent";
       }
-      if (key === undefined) {
+      if (known === undefined && !this.isFair) {
         return "found";
       }
-      cursor.advance(view.sequence);
-      ledger.addToBacklog(view.sequence);
-      queues.append(key, view.sequence);
-      owner.touch();
-      if (key.overflow % burstCheckInterval === 1) {
-        this.#addBurstToBacklog(key, view);
+      if (this.#isBacklogFull()) {
+        return "absent";
       }
+      this.#addToBacklog(known ?? queues.add(this.#offeredHash), view);
     }
     owner.wantPump();
     return "later";
+  }
+
+  #addToBacklog(key: Key, view: MessageView): void {
+    const { cursor, ledger, owner } = this.#core;
+    cursor.advance(view.sequence);
+    ledger.addToBacklog(view.sequence);
+    this.#append(key, view);
+    owner.touch();
+    const added = this.isFair ? ++this.#addedAhead + 1 : key.overflow;
+    if (added % burstCheckInterval === 1) {
+      this.#addBurstToBacklog(key, view);
+    }
+  }
+
+  #append(key: Key, view: MessageView): void {
+    this.#queues.append(key, view.sequence);
+    if (this.isFair && key.listed >= namedFromListed) {
+      key.text ??= shownKey(this.#messageKey.textOf(view));
+    }
   }
 
   /**
@@ -167,7 +286,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   #addBurstToBacklog(key: Key, view: MessageView): void {
     const { cursor, ledger, deps } = this.#core;
     const { store, visibleSequence } = deps.stream;
-    if (!this.#messageKey.followsFromSubject || cursor.resume > 0 || key.overflowFrom === 0) {
+    if (!this.#messageKey.followsFromSubject || cursor.resume > 0) {
       return;
     }
     const { subject } = view;
@@ -176,16 +295,19 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       return;
     }
     const first = cursor.next;
-    const count = Math.min(totals.last, visibleSequence) + 1 - first;
+    const rest = Math.min(totals.last, visibleSequence) + 1 - first;
+    const count = key.overflowFrom === 0 ? Math.min(rest, maxListedBurst) : rest;
     if (count > 0 && totals.last - totals.first + 1 === totals.messages) {
       cursor.takeRange(first, count);
       ledger.addToBacklog(first, count);
-      this.#queues.appendOverflow(key, first + count - 1, count);
+      this.#queues.appendRange(key, first, count);
     }
   }
 
   take(sequence: number): void {
+    const { ledger } = this.#core;
     let key = this.#offered;
+    this.#overtookAt = ledger.redelivery.queued > 0 ? ledger.deliveredConsumer + 1 : 0;
     if (key === null) {
       this.#core.cursor.advance(sequence);
       key = this.#queues.add(this.#offeredHash);
@@ -196,7 +318,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   #occupy(key: Key, sequence: number, since: number): void {
-    key.occupants++;
+    this.#queues.occupy(key);
     key.since = since;
     this.#occupants.set(sequence, key);
   }
@@ -227,17 +349,29 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     this.#limit = limit;
     if (core.now - this.#loggedAt >= logIntervalMillis) {
       this.#loggedAt = core.now;
-      core.warn(`has reached a limit of key ordering, so later messages wait: ${limit}`);
+      const feature = this.isStrict ? "key ordering" : "fairness";
+      core.warn(`has reached a limit of ${feature}, so later messages wait: ${limit}`);
     }
     return true;
   }
 
   // --- freeing keys
 
-  /** The message may no longer keep its key busy. This is checked at the end of the turn. */
+  /** The message may no longer occupy its key. Ordering checks that at the end of the turn. */
   onLeft(sequence: number): void {
-    this.#left.push(sequence);
-    this.#core.owner.touch();
+    const { owner } = this.#core;
+    if (this.isStrict) {
+      this.#left.push(sequence);
+      owner.touch();
+      return;
+    }
+    // A pull request that follows an acknowledgement in the same turn must see its effect.
+    const key = this.#occupants.get(sequence);
+    if (key !== undefined && !this.#isOccupant(sequence)) {
+      this.#occupants.delete(sequence);
+      this.#queues.release(key);
+      owner.wantPump();
+    }
   }
 
   /**
@@ -248,7 +382,13 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     if (this.#left.length > 0) {
       this.#releaseLeft();
     }
+    if (this.isFair && this.#queues.sweep()) {
+      this.#core.owner.wantPump();
+    }
     this.#work();
+    if (this.#mayReadAhead) {
+      this.#readAhead?.endTurn();
+    }
   }
 
   #releaseLeft(): void {
@@ -279,18 +419,18 @@ export class KeyOrder implements CursorOrder, CoreOrder {
 
   #isOccupant(sequence: number): boolean {
     const { ledger, owner } = this.#core;
-    if (ledger.exceeded.has(sequence)) {
+    if (this.isStrict && ledger.exceeded.has(sequence)) {
       return this.#state.blocked.has(sequence) || owner.deadLetters?.isOwed(sequence) === true;
     }
     return ledger.pending.find(sequence) !== -1;
   }
 
   /**
-   * Messages were purged. A crash could bring them back, so no later message is delivered until the
-   * purge is durable.
+   * Messages were purged. A crash could bring them back, so ordering delivers no later message
+   * until the purge is durable.
    */
   onPurged(): void {
-    if (!this.#awaitsPurge) {
+    if (this.isStrict && !this.#awaitsPurge) {
       this.#awaitsPurge = true;
       this.#core.deps.stream.whenDurable?.((failure) => {
         if (failure === null) {
@@ -378,7 +518,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     }
     const result = this.#readBacklogged(sequence);
     if (result === "found") {
-      this.#queues.refill(this.#messageKey.hashOf(passing), sequence);
+      this.#queues.refill(this.#messageKey.hashOf(this.#keyView), sequence);
     }
     return result;
   }
@@ -395,10 +535,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     const isOccupant = this.#isOccupant(sequence);
     const result = isOccupant ? this.#readKey(sequence) : "absent";
     if (result === "found") {
-      const hash = this.#messageKey.hashOf(passing);
+      const hash = this.#messageKey.hashOf(this.#keyView);
       const key = this.#queues.find(hash);
       const index = ledger.pending.find(sequence);
-      if (key !== undefined && index !== -1) {
+      if (this.isStrict && key !== undefined && index !== -1) {
         // A server that does not order by key has delivered this message too early.
         ledger.returnToBacklog(sequence);
         this.#unreadFrom = 1;
@@ -414,8 +554,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   /**
-   * The recovered state may include acknowledgements that were written but never synced, so it is
-   * written again.
+   * The recovered state may include acknowledgements that were written but never synced, and the
+   * stored state of a consumer that has just become fair has no backlog, so it is written again.
    */
   #sync(): void {
     const queues = this.#queues;
@@ -438,8 +578,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     const sequence = this.#state.backlogged.nextPresent(this.#unreadFrom);
     const result = sequence < 0 ? "absent" : this.#readBacklogged(sequence);
     if (result === "found") {
-      const hash = this.#messageKey.hashOf(passing);
-      this.#queues.append(this.#queues.find(hash) ?? this.#queues.add(hash), sequence);
+      const hash = this.#messageKey.hashOf(this.#keyView);
+      this.#append(this.#queues.find(hash) ?? this.#queues.add(hash), this.#keyView);
     }
     if (result !== "unavailable") {
       this.#unreadFrom = sequence + 1;
@@ -448,13 +588,13 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   /**
-   * Reads a backlogged message into `passing`, and drops it if it no longer exists or no longer
+   * Reads a backlogged message into `#keyView`, and drops it if it no longer exists or no longer
    * matches the filter.
    */
   #readBacklogged(sequence: number): ReadResult {
     const { ledger, owner } = this.#core;
     const result = this.#readKey(sequence);
-    const { bytes, subjectStart, subjectLength } = passing;
+    const { bytes, subjectStart, subjectLength } = this.#keyView;
     if (result === "absent") {
       ledger.dropBacklogged(sequence);
     } else if (result === "found" && !owner.filter.matchesAt(bytes, subjectStart, subjectLength)) {
@@ -464,10 +604,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return result;
   }
 
-  /** Fills `passing` with as much of a message as its key depends on. */
-  #readKey(sequence: number): ReadResult {
+  /** Fills the view with as much of a message as its key depends on. */
+  #readKey(sequence: number, view: MessageView = this.#keyView): ReadResult {
     const read = this.#messageKey.followsFromSubject ? describeMessage : readMessage;
-    return read(this.#core.deps.stream.store, sequence, passing);
+    return read(this.#core.deps.stream.store, sequence, view);
   }
 
   // --- status
@@ -495,6 +635,20 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return { limit: this.#limit, longestBlocked: shown };
   }
 
+  get fairStatus(): FairStatus {
+    this.#topKeys ??= new TopKeys((key) => this.#textOf(key));
+    return { ...this.#topKeys.of(this.#queues, this.#core.now), limit: this.#limit };
+  }
+
+  #textOf(key: Key): string | null {
+    for (const sequence of key.listed > 0 ? [key.last, key.first] : []) {
+      if (key.text === null && this.#readKey(sequence) === "found") {
+        key.text = shownKey(this.#messageKey.textOf(this.#keyView));
+      }
+    }
+    return key.text;
+  }
+
   /** Returns the first blocked key whose message has at least this sequence. */
   blockedKeyFrom(from: number): BusyKey | null {
     const sequence = this.#state.blocked.nextPresent(from);
@@ -504,7 +658,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   /** After a start, the key is unknown until it has been read. */
   #describe(sequence: number, key: Key | undefined): BusyKey {
     const { ledger, now, ackNames } = this.#core;
-    const isRead = this.#readKey(sequence) === "found";
+    const isRead = this.#readKey(sequence, passing) === "found";
     const index = ledger.pending.find(sequence);
     const isBlocked = this.#state.blocked.has(sequence);
     const failed = isBlocked ? "blocked" : "dead_letter";

@@ -1,14 +1,17 @@
-// Tracks the keys of an ordered consumer that are busy or have backlogged messages, and chooses the
-// next backlogged message to deliver. Nothing here is persisted or read from the stream.
+// Tracks the keys of an ordered or fair consumer that have messages in flight or backlogged, and
+// chooses the next backlogged message to deliver. Nothing here is persisted or read from the
+// stream.
 //
-// A key lists only its first few backlogged messages. For the rest, its overflow, it remembers
-// where they begin, so a backlog of any length costs the same. When a free key's list is empty, a
-// refill pass goes through the backlogged messages from that position, and fills the lists of all
-// keys that it meets on the way.
+// A key may list only its first backlogged messages. For the rest, its overflow, it remembers where
+// they begin, so a backlog of any length costs the same. When a free key's list is empty, a refill
+// pass goes through the backlogged messages from that position, and fills the lists of all keys
+// that it meets on the way.
 
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { wholeNumber } from "../../../base/whole-number.ts";
+import { ReadyKeys } from "./ready-keys.ts";
+import { copyList, emptyList, type SequenceList, SequenceLists } from "./sequence-lists.ts";
 
 /**
  * The most backlogged messages that one key of an ordered consumer lists. Later ones are found
@@ -19,26 +22,21 @@ const maxListedPerKey = 1024;
 const maxListed = 1024 * 1024;
 /** The number of unused key records that are kept for reuse. */
 const keptKeys = 16_384;
-
-const firstCapacity = 64;
-/** When all lists are empty, larger arrays are released. */
-const keptCapacity = 4096;
-
 /**
- * The part of a list that its owner stores. `head` and `tail` are node indexes, and meaningless
- * while the list is empty.
+ * The most memory in which a fair consumer lists every backlogged message. Its keys advance through
+ * the stream at different speeds, so they cannot share refill passes.
  */
-interface SequenceList {
-  head: number;
-  tail: number;
-  listed: number;
-}
+const maxFairListBytes = 32 * 1024 * 1024;
+/** The most listed sequences that one step checks for removed messages. */
+const checkedPerStep = 32_768;
+/** A fair consumer sweeps its lists when more than one in this many messages has been removed. */
+const sweepRatio = 16;
 
 export class Key implements SequenceList {
   hash = 0;
   /**
-   * The number of messages that keep the key busy. It exceeds 1 only after the failure settings
-   * were changed.
+   * The number of the key's messages in flight. With ordering, that includes failed messages which
+   * keep the key busy, and it exceeds 1 only after the failure settings were changed.
    */
   occupants = 0;
   /** When the key became busy, on the consumer's monotonic clock. */
@@ -48,9 +46,21 @@ export class Key implements SequenceList {
    * pass finds one.
    */
   state: "busy" | "ready" | "starved" = "busy";
-  head = 0;
-  tail = 0;
+  /**
+   * Decides between ready keys with equally many occupants. It is the first listed sequence or, for
+   * a fair consumer, a count that tells when the key appeared or was last served.
+   */
+  turn = 0;
+  heapIndex = -1;
+  /** The key for display, once a fair consumer has needed it. */
+  text: string | null = null;
   listed = 0;
+  head = 0;
+  headAt = 0;
+  first = 0;
+  tail = 0;
+  tailAt = 0;
+  last = 0;
   /**
    * The backlogged messages from `overflowFrom` to `overflowTo` are not listed. `overflowFrom` is 0
    * if there are none.
@@ -68,16 +78,25 @@ export class KeyQueues {
   readonly #keys: Map<number, Key> = new Map();
   readonly #unused: Key[] = [];
   readonly #lists: SequenceLists = new SequenceLists();
-  /**
-   * The hashes of the ready keys by their first listed sequence, and of the starved keys by
-   * `overflowFrom`.
-   */
-  readonly #ready: DeadlineQueue = new DeadlineQueue(() => true);
+  readonly #isFair: boolean;
+  /** A key with this many occupants is busy. */
+  #capacity: number;
+  #turns = 0;
+  readonly #ready: ReadyKeys<Key> = new ReadyKeys();
+  /** The hashes of the starved keys by `overflowFrom`. */
   readonly #starved: DeadlineQueue = new DeadlineQueue(
     (hash) => this.#keys.get(hash)?.state === "starved",
   );
-  /** The ready key that `nextReady` returned, until its message is taken. */
-  #offered: Key | null = null;
+  /** The number of removed messages that have been skipped at the front of a list. */
+  #skipped = 0;
+  #isSkipping = false;
+  /**
+   * The sweep: the keys that it has not reached, the key that it is at, and the part of that key's
+   * list that it has kept so far.
+   */
+  #unswept: Iterator<Key, undefined> | null = null;
+  #swept: Key | null = null;
+  readonly #kept: SequenceList = emptyList();
   /**
    * The refill pass: its number, the key that it was started for, where it began and where it
    * continues.
@@ -88,8 +107,14 @@ export class KeyQueues {
   #passAt = 0;
 
   /** Lists may contain sequences that have left `backlogged`. They are skipped. */
-  constructor(backlogged: SequenceSet) {
+  constructor(backlogged: SequenceSet, capacity = 1, isFair = false) {
     this.#backlogged = backlogged;
+    this.#capacity = capacity;
+    this.#isFair = isFair;
+  }
+
+  get keys(): Iterable<Key> {
+    return this.#keys.values();
   }
 
   get size(): number {
@@ -99,6 +124,21 @@ export class KeyQueues {
   /** Whether a free key is waiting for a refill pass. */
   get isStarved(): boolean {
     return this.#target?.state === "starved" || this.#starved.next() > 0;
+  }
+
+  /** Whether a key may become ready in the next turn, when more removed messages are dropped. */
+  get isDroppingRemoved(): boolean {
+    return this.#isSkipping || this.#swept !== null;
+  }
+
+  /** `occupied` must include every key that has occupants. */
+  setCapacity(capacity: number, occupied: Iterable<Key>): void {
+    if (capacity !== this.#capacity) {
+      this.#capacity = capacity;
+      for (const key of occupied) {
+        this.#advance(key);
+      }
+    }
   }
 
   find(hash: number): Key | undefined {
@@ -113,8 +153,16 @@ export class KeyQueues {
     const key = this.#unused.pop() ?? new Key();
     key.hash = hash;
     key.state = "busy";
+    key.turn = this.#turns++;
+    key.text = null;
     this.#keys.set(hash, key);
     return key;
+  }
+
+  occupy(key: Key): void {
+    key.occupants++;
+    key.turn = this.#turns++;
+    this.#advance(key);
   }
 
   release(key: Key): void {
@@ -136,43 +184,37 @@ export class KeyQueues {
     }
   }
 
-  /**
-   * Like `append` for `count` consecutive messages up to `last`, for a key that already has
-   * overflow ones.
-   */
-  appendOverflow(key: Key, last: number, count: number): void {
-    key.overflowTo = last;
-    key.overflow += count;
+  /** Like `append` for `count` consecutive messages. */
+  appendRange(key: Key, first: number, count: number): void {
+    const end = first + count;
+    let next = first;
+    while (next < end && key.overflowFrom === 0) {
+      this.append(key, next++);
+    }
+    key.overflowTo = end - 1;
+    key.overflow += end - next;
   }
 
   /** Queues a message before all others of its busy key. */
   prepend(key: Key, sequence: number): void {
-    this.#lists.unshift(key, sequence);
+    this.#lists.unshift(key === this.#swept ? this.#kept : key, sequence);
   }
 
-  /**
-   * Returns the free key with the lowest listed sequence, or null. It returns the same key until
-   * `take` is called.
-   */
+  /** Returns the ready key whose turn it is, or null. See also `isDroppingRemoved`. */
   nextReady(): Key | null {
-    for (;;) {
-      if (this.#offered === null && this.#ready.size === 0) {
-        return null;
-      }
-      const key = this.#offered ?? this.#keys.get(this.#ready.takeNext()) ?? null;
-      if (key !== null && this.#backlogged.has(this.firstOf(key))) {
-        this.#offered = key;
-        return key;
-      }
-      this.#offered = null;
-      if (key !== null) {
-        this.#advance(key);
-      }
+    const maxSkipped = this.#skipped + checkedPerStep;
+    let key = this.#ready.first;
+    this.#isSkipping = false;
+    while (key !== null && !this.#backlogged.has(this.firstOf(key))) {
+      this.#advance(key);
+      this.#isSkipping = this.#skipped >= maxSkipped;
+      key = this.#isSkipping ? null : this.#ready.first;
     }
+    return key;
   }
 
   firstOf(key: Key): number {
-    return wholeNumber(this.#lists.first(key));
+    return wholeNumber(key.first);
   }
 
   /**
@@ -180,32 +222,85 @@ export class KeyQueues {
    * key.
    */
   take(key: Key): void {
-    this.#offered = null;
     this.#lists.shift(key);
-    key.state = "busy";
+  }
+
+  /** Like `backlogOf`, but in constant time. It includes the removed messages until a sweep. */
+  queuedOf(key: Key): number {
+    return key.listed + key.overflow + (key === this.#swept ? this.#kept.listed : 0);
   }
 
   /**
    * The number of the key's backlogged messages. It may be too high if the stream has removed some
-   * that were not listed.
+   * after the key's first `maxListedPerKey`.
    */
   backlogOf(key: Key): number {
     const backlogged = this.#backlogged;
     const { overflowFrom, overflowTo, overflow } = key;
     const possible = overflowFrom === 0 ? 0 : backlogged.countBetween(overflowFrom, overflowTo);
-    return this.#lists.count(key, (one) => backlogged.has(one)) + Math.min(overflow, possible);
+    const listed = this.#lists.count(key, maxListedPerKey, (one) => backlogged.has(one));
+    return listed + Math.min(overflow, possible) + (key === this.#swept ? this.#kept.listed : 0);
   }
 
-  /** Forgets which messages belong to which key. Busy keys stay busy. */
+  /** Forgets which messages belong to which key. Keys keep their occupants. */
   clearLists(): void {
     this.#lists.clear();
     this.#ready.clear();
     this.#starved.clear();
-    this.#offered = null;
     this.#target = null;
+    this.#unswept = null;
+    this.#swept = null;
+    this.#kept.listed = 0;
     for (const key of this.#keys.values()) {
       key.listed = 0;
       endOverflow(key);
+      this.#advance(key);
+    }
+  }
+
+  // --- sweep
+
+  /**
+   * Takes a step in dropping the removed messages from a fair consumer's lists, so that the counts
+   * of its keys stay close to the truth. Returns false if there was nothing to do.
+   */
+  sweep(): boolean {
+    const listed = this.#lists.size;
+    if (this.#unswept === null && (listed - this.#backlogged.size) * sweepRatio <= listed) {
+      return false;
+    }
+    this.#unswept ??= this.#keys.values();
+    for (let left = checkedPerStep; left > 0; left--) {
+      const key = this.#swept ?? this.#unswept.next().value;
+      if (key === undefined) {
+        this.#unswept = null;
+        break;
+      }
+      this.#sweepFirst(key);
+    }
+    return true;
+  }
+
+  /** The key is busy until the sweep has reached the end of its list. */
+  #sweepFirst(key: Key): void {
+    const kept = this.#kept;
+    if (key.listed === 0) {
+      return;
+    }
+    const sequence = this.firstOf(key);
+    if (this.#swept === null) {
+      this.#swept = key;
+      this.#ready.remove(key);
+      key.state = "busy";
+    }
+    this.#lists.shift(key);
+    if (this.#backlogged.has(sequence)) {
+      this.#lists.push(kept, sequence);
+    }
+    if (key.listed === 0) {
+      copyList(kept, key);
+      kept.listed = 0;
+      this.#swept = null;
       this.#advance(key);
     }
   }
@@ -228,6 +323,8 @@ export class KeyQueues {
       }
       this.#target = null;
       if (target.state === "starved") {
+        // The pass has taken the key out of the queue of starved keys.
+        target.state = "busy";
         this.#advance(target);
       }
       target = this.#beginPass();
@@ -271,29 +368,47 @@ export class KeyQueues {
   }
 
   #hasSpace({ listed }: Key): boolean {
+    if (listed === 0 || (this.#isFair && this.#lists.usedBytes < maxFairListBytes)) {
+      return true;
+    }
     const isWithinShare = listed < maxListedPerKey && listed * this.#keys.size < maxListed;
-    return listed === 0 || (isWithinShare && this.#lists.size < maxListed);
+    return isWithinShare && (this.#isFair || this.#lists.size < maxListed);
   }
 
-  /**
-   * Unless the key is busy, makes it ready or starved, or removes it. It must not be in the queue
-   * of ready keys.
-   */
+  /** Makes the key busy, ready or starved, or removes it. */
   #advance(key: Key): void {
-    if (key.occupants > 0) {
+    if (key.occupants >= this.#capacity || key === this.#swept) {
+      this.#ready.remove(key);
+      key.state = "busy";
       return;
     }
-    while (key.listed > 0 && !this.#backlogged.has(this.firstOf(key))) {
-      this.#lists.shift(key);
-    }
+    this.#skipRemoved(key);
     if (key.listed > 0) {
       key.state = "ready";
-      this.#ready.add(key.hash, this.firstOf(key));
-    } else if (key.overflowFrom > 0) {
+      key.turn = this.#isFair ? key.turn : this.firstOf(key);
+      this.#ready.put(key);
+      return;
+    }
+    this.#ready.remove(key);
+    if (key.overflowFrom === 0) {
+      key.state = "busy";
+      if (key.occupants === 0) {
+        this.#remove(key);
+      }
+    } else if (key.state !== "starved") {
       key.state = "starved";
       this.#starved.add(key.hash, key.overflowFrom);
-    } else {
-      this.#remove(key);
+    }
+  }
+
+  /** A long list may still begin with a removed message afterwards. */
+  #skipRemoved(key: Key): void {
+    for (let left = maxListedPerKey; left > 0 && key.listed > 0; left--) {
+      if (this.#backlogged.has(this.firstOf(key))) {
+        return;
+      }
+      this.#lists.shift(key);
+      this.#skipped++;
     }
   }
 
@@ -312,101 +427,4 @@ function endOverflow(key: Key): void {
   key.overflowFrom = 0;
   key.overflow = 0;
   key.missedPass = 0;
-}
-
-/**
- * Stores many short FIFO lists of sequences in one pair of typed arrays, at 12 bytes per sequence.
- */
-class SequenceLists {
-  #sequences: Float64Array = new Float64Array(0);
-  #next: Int32Array = new Int32Array(0);
-  /**
-   * The first node of the chain of reusable nodes, or -1. Nodes from `#end` on have not been used
-   * yet.
-   */
-  #free = -1;
-  #end = 0;
-  #size = 0;
-
-  /** The number of sequences in all lists. */
-  get size(): number {
-    return this.#size;
-  }
-
-  first(list: SequenceList): number {
-    return this.#sequences[list.head] ?? 0;
-  }
-
-  push(list: SequenceList, sequence: number): void {
-    const node = this.#allocate(sequence);
-    if (list.listed++ === 0) {
-      list.head = node;
-    } else {
-      this.#next[list.tail] = node;
-    }
-    list.tail = node;
-  }
-
-  unshift(list: SequenceList, sequence: number): void {
-    const node = this.#allocate(sequence);
-    this.#next[node] = list.head;
-    list.head = node;
-    if (list.listed++ === 0) {
-      list.tail = node;
-    }
-  }
-
-  /** Removes the first sequence of a list that is not empty. */
-  shift(list: SequenceList): void {
-    const node = list.head;
-    list.head = this.#next[node] ?? 0;
-    list.listed--;
-    this.#next[node] = this.#free;
-    this.#free = node;
-    if (--this.#size === 0 && this.#end > keptCapacity) {
-      this.clear();
-    }
-  }
-
-  count(list: SequenceList, counts: (sequence: number) => boolean): number {
-    let count = 0;
-    for (let left = list.listed, node = list.head; left > 0; left--) {
-      count += counts(this.#sequences[node] ?? 0) ? 1 : 0;
-      node = this.#next[node] ?? 0;
-    }
-    return count;
-  }
-
-  /** Releases all nodes. The caller must set `listed` of every list to 0. */
-  clear(): void {
-    this.#sequences = new Float64Array(0);
-    this.#next = new Int32Array(0);
-    this.#free = -1;
-    this.#end = 0;
-    this.#size = 0;
-  }
-
-  #allocate(sequence: number): number {
-    let node = this.#free;
-    if (node === -1) {
-      node = this.#end++;
-      if (node === this.#next.length) {
-        this.#grow(Math.max(firstCapacity, node * 2));
-      }
-    } else {
-      this.#free = this.#next[node] ?? -1;
-    }
-    this.#sequences[node] = sequence;
-    this.#size++;
-    return node;
-  }
-
-  #grow(capacity: number): void {
-    const sequences = new Float64Array(capacity);
-    const next = new Int32Array(capacity);
-    sequences.set(this.#sequences);
-    next.set(this.#next);
-    this.#sequences = sequences;
-    this.#next = next;
-  }
 }

@@ -82,25 +82,28 @@ export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
 }
 
 /**
- * Removes the text of the ordering keys from consumer info, for readers outside the consumer's
- * account and the system account.
+ * Removes the text of the keys of an ordered or fair consumer from its info, for readers outside
+ * the consumer's account and the system account.
  */
 export function withoutOrderingKeys(full: JsonObject): JsonObject {
-  const order = full["key_order"];
-  const info = isJsonObject(order)
-    ? {
-        ...full,
-        key_order: { ...order, longest_blocked: omitEmpty(redacted(order["longest_blocked"])) },
-      }
+  const info = withoutKeysIn(full, "key_order", "longest_blocked", names.longestBlocked);
+  return withoutKeysIn(info, "fair", "top_keys", extensionKeys.fairStatus.topKeys);
+}
+
+/** The keys are listed in `list` of the status `field`, and again in the metadata `entry`. */
+function withoutKeysIn(full: JsonObject, field: string, list: string, entry: string): JsonObject {
+  const status = full[field];
+  const info = isJsonObject(status)
+    ? { ...full, [field]: { ...status, [list]: omitEmpty(redacted(status[list])) } }
     : full;
   const { config } = info;
   const metadata = isJsonObject(config) ? config["metadata"] : undefined;
-  if (!isJsonObject(config) || !isJsonObject(metadata) || !(names.longestBlocked in metadata)) {
+  if (!isJsonObject(config) || !isJsonObject(metadata) || !(entry in metadata)) {
     return info;
   }
-  const parsed = parseJson(String(metadata[names.longestBlocked]));
+  const parsed = parseJson(String(metadata[entry]));
   const keys = redacted(parsed.ok ? parsed.value : null);
-  const shown = { ...metadata, [names.longestBlocked]: JSON.stringify(keys) };
+  const shown = { ...metadata, [entry]: JSON.stringify(keys) };
   return { ...info, config: { ...config, metadata: shown } };
 }
 

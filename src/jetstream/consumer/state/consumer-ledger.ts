@@ -48,7 +48,7 @@ export class ConsumerLedger {
    */
   readonly exceeded: Map<number, number> = new Map();
   recorder: LedgerRecorder | null = null;
-  /** Null unless the consumer orders by key, or goes back for jobs that it has passed. */
+  /** Null unless the consumer is ordered or fair, or goes back for jobs that it has passed. */
   order: OrderState | null = null;
   /** The last consumer sequence assigned, and the highest stream sequence delivered. */
   deliveredConsumer = 0;
@@ -554,7 +554,7 @@ export class ConsumerLedger {
         order.blocked.remove(sequence);
       }
       this.#raiseOrderedFloor(order);
-      order.onLeft?.(sequence);
+      order.listener?.onLeft(sequence);
     }
   }
 

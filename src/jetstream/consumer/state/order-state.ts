@@ -1,19 +1,19 @@
-// Keeps the part of a ledger that only a consumer with ordering per key has, or one that goes back
+// Keeps the part of a ledger that only an ordered or fair consumer has, or one that goes back
 // for the jobs of added subjects. It consists of sequences and knows no keys, so replicas,
 // retention and backups can use it without reading messages.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 
 /**
- * The most memory for an ordered consumer's set of backlogged messages, which takes about one bit
- * per sequence that it spans.
+ * The most memory for an ordered or fair consumer's set of backlogged messages, which takes about
+ * one bit per sequence that it spans.
  */
 export const maxBackloggedSetBytes: number = 16 * 1024 * 1024;
 
 export class OrderState {
   /**
-   * The messages that were passed over because their key was busy, or the filter did not match them
-   * yet. They are neither delivered nor acknowledged.
+   * The messages that were passed over because their key was busy, the consumer is fair, or the
+   * filter did not match them yet. They are neither delivered nor acknowledged.
    */
   readonly backlogged: SequenceSet;
   /**
@@ -23,8 +23,8 @@ export class OrderState {
   readonly blocked: SequenceSet;
   /** The highest sequence that was ever backlogged. It may be above the highest delivered one. */
   lastBacklogged: number;
-  /** Called when a message stops being pending, blocked or exceeded. */
-  onLeft: ((sequence: number) => void) | null = null;
+  /** Notified when a message stops being pending, blocked or exceeded. */
+  listener: { onLeft(sequence: number): void } | null = null;
 
   constructor(
     backlogged: SequenceSet = new SequenceSet(),

@@ -29,15 +29,21 @@ function sortedPatterns(filter: SubjectFilter): string {
 /**
  * Whether the consumer delivers the jobs that it had passed before its filter matched them. The
  * reader of a mirror or source acknowledges all messages up to a sequence, so it needs them in
- * order.
+ * order. On other streams, a consumer goes back only as far as fairness has read ahead.
  */
-export function goesBack({ config, deps }: ConsumerCore): boolean {
-  const isQueue = deps.stream.config.retention === "workqueue";
-  return isQueue && config.ackPolicy === "explicit" && !feedsCopy(config);
+export function goesBack({ config, deps, ledger, order }: ConsumerCore): boolean {
+  return deps.stream.config.retention === "workqueue"
+    ? config.ackPolicy === "explicit" && !feedsCopy(config)
+    : ledger.order !== null && (order === null || order.isFair);
+}
+
+/** Whether `prepareFilterChange` must run before the consumer takes another filter. */
+export function preparesFilterChange(core: ConsumerCore): boolean {
+  return core.deps.stream.config.retention === "workqueue" || goesBack(core);
 }
 
 /**
- * Prepares a work queue's consumer for another filter. The jobs that it has passed and that only
+ * Prepares a consumer for another filter. The jobs that it has passed and that only
  * the new filter matches become its backlog, which is durable before the filter is. Otherwise a
  * recovery would take them for acknowledged. Delivery must wait until the configuration is stored.
  */
@@ -92,7 +98,9 @@ function* findPassedJobs(
   const formerFilters = [...formerFiltersOf(config), { upTo, filter: owner.filter }];
   const jobs = new SequenceSet();
   const job = new MessageView();
-  for (let from = 1, reads = 1; ; reads++) {
+  const oldestWaiting = Math.min(ledger.order?.firstFrom(0) ?? upTo + 1, upTo + 1);
+  const start = deps.stream.config.retention === "workqueue" ? 1 : oldestWaiting;
+  for (let from = start, reads = 1; ; reads++) {
     const sequence = yield* store.search.seekNext(filter, from, upTo);
     if (sequence > upTo) {
       break;

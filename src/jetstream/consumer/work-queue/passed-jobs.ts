@@ -1,6 +1,5 @@
-// Delivers the jobs that a work queue's consumer had passed before its filter matched them, ahead
-// of newer jobs. They are the ledger's backlog, which is stored and replicated like that of a
-// consumer with ordering per key. Such a consumer delivers them by itself.
+// Delivers the backlog of a consumer that is neither ordered nor fair, ahead of newer jobs. These
+// are the jobs that it passed while it was fair, or before its filter matched them.
 
 import { describeMessage, type ReadResult, readMessage } from "../../store/message-reads.ts";
 import { MessageView } from "../../store/message-view.ts";
@@ -10,7 +9,7 @@ import type { CursorOrder } from "../cursor.ts";
 /** The most backlogged jobs that are checked in one turn after the filter has changed again. */
 const maxCheckedPerTurn = 1024;
 
-/** Returns null if the consumer has no backlog, or orders by key. */
+/** Returns null if the consumer has no backlog, or chooses by key. */
 export function passedJobsOf(core: ConsumerCore): PassedJobs | null {
   return core.order === null && core.ledger.order !== null ? new PassedJobs(core) : null;
 }

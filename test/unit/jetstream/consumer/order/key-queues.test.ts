@@ -74,7 +74,7 @@ class Run {
       throw new Error(`key ${key.hash} offers ${this.#queues.firstOf(key)}, not ${expected}`);
     }
     this.#queues.take(key);
-    key.occupants++;
+    this.#queues.occupy(key);
     this.#busy.push(key);
   }
 }
@@ -87,7 +87,7 @@ test("a key with a million backlogged messages lists only the first 1,024", () =
   const backlogged = new SequenceSet();
   const queues = new KeyQueues(backlogged);
   const key = queues.add(1);
-  key.occupants++;
+  queues.occupy(key);
   for (let sequence = 1; sequence <= 1_000_000; sequence++) {
     backlogged.add(sequence);
     queues.append(key, sequence);
