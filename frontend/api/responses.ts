@@ -216,6 +216,20 @@ export interface BlockedKey {
   readonly ack_subject?: string;
 }
 
+export interface WaitingKey {
+  /** Missing unless the viewer is a user of the consumer's account or of the system account. */
+  readonly key?: string;
+  readonly waiting: number;
+  readonly in_flight: number;
+}
+
+export interface FairStatus {
+  readonly waiting_keys: number;
+  /** Describes the limit that stops the consumer from reading further. */
+  readonly limit?: string;
+  readonly top_keys?: readonly WaitingKey[];
+}
+
 export interface ConsumerInfo {
   readonly name: string;
   readonly offline: string;
@@ -233,6 +247,9 @@ export interface ConsumerInfo {
   readonly missed: number;
   readonly push_bound?: boolean;
   readonly key_order?: Readonly<Record<string, unknown>>;
+  readonly fair?: FairStatus;
+  /** Missing if there is no such message, and while the server searches for it. */
+  readonly oldest_unfinished?: { readonly stream_seq: number; readonly seconds: number };
   readonly dead_letters?: { readonly problem?: string };
   /**
    * One page of the blocked keys, and the sequence at which the next begins. It is omitted in

@@ -13,7 +13,7 @@ export interface ConfigField {
   /** The key in the configuration, or in its metadata if it begins with "midge.". */
   readonly key: string;
   readonly label: string;
-  /** A list of strings is a choice between them. */
+  /** A list of strings is a choice between them, in which "" is shown as the hint. */
   readonly kind:
     | "name"
     | "text"
@@ -22,6 +22,7 @@ export interface ConfigField {
     | "list"
     | "number"
     | "duration"
+    | "durations"
     | readonly string[];
   readonly hint?: string;
   /** Matches the server's errors about this field. */
@@ -59,7 +60,10 @@ export function fieldText(field: ConfigField, config: Config): string {
   if (field.kind === "duration") {
     return durationText(value);
   }
-  if (field.kind === "number") {
+  if (field.kind === "durations") {
+    return [value ?? []].flat().map(durationText).join(", ");
+  }
+  if (field.kind === "number" && !isMetadata(field)) {
     return JSON.stringify(value);
   }
   return Array.isArray(value) ? subjectList(value) : String(value);
@@ -118,6 +122,11 @@ function parseField({ key, kind }: ConfigField, text: string): unknown {
       return parseExact(String(BigInt(text)));
     case "duration":
       return durationOf(key, text);
+    case "durations":
+      return text
+        .split(",")
+        .filter((one) => one.trim() !== "")
+        .map((one) => durationOf(key, one));
     case "subject":
       return checkedSubject(key, text, "literal");
     case "list":
@@ -158,13 +167,11 @@ export function configOf(fields: readonly ConfigField[], form: FormData): Config
     if (text === "" && field.kind === "name") {
       throw new FieldError(field.key, "Enter a name.");
     }
-    if (text !== "" && isMetadata(field)) {
-      config["metadata"] = {
-        ...(config["metadata"] as Config),
-        [field.key]: parseField(field, text),
-      };
-    } else if (text !== "") {
-      config[field.key] = parseField(field, text);
+    const value = text === "" ? undefined : parseField(field, text);
+    if (value !== undefined && isMetadata(field)) {
+      config["metadata"] = { ...(config["metadata"] as Config), [field.key]: text };
+    } else if (value !== undefined) {
+      config[field.key] = value;
     }
   }
   return config;

@@ -16,8 +16,10 @@ import { StoredBody } from "../jetstream/message-body.tsx";
 import { Message } from "../jetstream/messages.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { Shown } from "../jetstream/shown-asset.tsx";
+import { WaitingKeys } from "../jetstream/waiting-keys.tsx";
 import { api, useSession } from "../session/session.ts";
 import {
+  age,
   ago,
   ConfigJson,
   count,
@@ -57,6 +59,14 @@ function Missed({ messages }: { readonly messages: number }): JSX.Element {
   );
 }
 
+function oldestText(consumer: ConsumerInfo): string {
+  const { oldest_unfinished: oldest, num_pending: pending, num_ack_pending: inFlight } = consumer;
+  if (oldest === undefined) {
+    return pending + inFlight === 0 ? "none" : "not known yet";
+  }
+  return `${age(oldest.seconds)} old, sequence ${oldest.stream_seq}`;
+}
+
 function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
   const { config, delivered, cluster, missed } = consumer;
   const limit = Number(config["max_ack_pending"] ?? 0);
@@ -77,6 +87,7 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
             : push,
         Pending: `${countOrBound(consumer.num_pending, consumer.counting)}${consumer.paused === true ? `, paused until ${dateTime(String(config["pause_until"]))}` : ""}`,
         Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
+        "Oldest unfinished message": oldestText(consumer),
         ...(blocked === 0 ? {} : { Blocked: <em class="bad">{plural(blocked, "key")}</em> }),
         Missed: <Missed messages={missed} />,
         Redelivered: count(consumer.num_redelivered),
@@ -253,6 +264,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
           <ConfigJson config={consumer.config} />
           {isOwn ? <ConsumerActions {...props} /> : <LoginHint account={account} />}
         </Panel>
+        {consumer.fair && <WaitingKeys account={account} status={consumer.fair} />}
         <BlockedKeys {...props} cursor={cursor} />
         {value.history === undefined ? null : <AssetGraphs history={value.history} />}
         <Unacknowledged {...props} />

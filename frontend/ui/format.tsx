@@ -95,16 +95,17 @@ const steps: readonly (readonly [string, number])[] = [
   ["min", 60],
 ];
 
+export function age(seconds: number): string {
+  const [unit, size] = steps.find(([, one]) => seconds >= one * 2) ?? ["s", 1];
+  return `${Math.round(seconds / size)} ${unit}`;
+}
+
 export function ago(time: string | number | null | undefined): string {
   const millis = typeof time === "string" ? Date.parse(time) : time;
   if (millis === null || millis === undefined || !(millis > 0)) {
     return "never";
   }
-  const seconds = Math.max(0, (Date.now() - millis) / 1000);
-  const step = steps.find(([, size]) => seconds >= size * 2);
-  return step === undefined
-    ? `${Math.round(seconds)} s ago`
-    : `${Math.round(seconds / step[1])} ${step[0]} ago`;
+  return `${age(Math.max(0, (Date.now() - millis) / 1000))} ago`;
 }
 
 export function latency(millis: number): string {
