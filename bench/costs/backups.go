@@ -57,7 +57,24 @@ func (r *rig) expectMessages(stream string, count int) {
 	expect(must(r.js.Stream(ctx, stream)).CachedInfo().State.Msgs, uint64(count))
 }
 
+// replayPurged purges a stream, and publishes its messages again from a backup.
+func replayPurged(messages int) func(*rig) step {
+	return func(r *rig) step {
+		r.needs(3)
+		directory := filepath.Join(r.directory(), "backups")
+		s := r.stream(config{}, messages)
+		r.command("backup", "create", directory)
+		return func(int) {
+			check(s.Purge(ctx))
+			r.command("backup", "replay", directory, "s")
+			r.expectMessages("s", messages)
+		}
+	}
+}
+
 func backupRows() {
+	addJetStream("backup-replay", 1, 1, 20000, 1, replayPurged(20000))
+	addJetStream("backup-replay-million-x10", 1, 0, 1000000, 1, replayPurged(1000000))
 	bothSizes(func(suffix string, times int) {
 		messages := 20000 * times
 		addJetStream("restore-snapshot"+suffix, 1, 0, messages, 1, restoreSnapshot(messages))

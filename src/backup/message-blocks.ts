@@ -5,6 +5,8 @@ import type { SequenceSet } from "../base/sequence-set.ts";
 import { archiveMagic, writeArchiveEntry } from "../formats/archive-head.ts";
 import { type ArchiveEntry, ArchiveReader } from "../formats/archive-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
+import { headerValue } from "../protocol/headers.ts";
+import { anchorOf } from "../protocol/snapshot-extension.ts";
 import { backupError } from "./backup-deps.ts";
 import type { Blob, Block, SavedStream } from "./manifest.ts";
 import type { Packs } from "./packs.ts";
@@ -53,6 +55,21 @@ export function readEntries(packs: Packs, blob: Blob): readonly ArchiveEntry[] {
   const entries: ArchiveEntry[] = [];
   new ArchiveReader((entry) => entries.push(entry)).write(packs.read(blob));
   return entries;
+}
+
+export function headerOf({ content, headerLength }: ArchiveEntry, key: string): string | null {
+  return headerLength === 0 ? null : headerValue(content.subarray(0, headerLength), key);
+}
+
+/** Whether a snapshot's anchor is "" or that of a saved message. Throws DamagedFileError. */
+export function hasAnchor(packs: Packs, saved: SavedStream, anchor: string): boolean {
+  if (anchor === "" || anchor === saved.anchor) {
+    return true;
+  }
+  const sequence = Number.parseInt(anchor, 10);
+  const block = saved.blocks.find(({ first, last }) => first <= sequence && sequence <= last);
+  const stored = block && readEntries(packs, block).find((one) => one.sequence === sequence);
+  return stored !== undefined && anchorOf(stored) === anchor;
 }
 
 /** Yields the messages of each block. Throws ServerError if any of `live` cannot be read. */

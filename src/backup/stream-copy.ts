@@ -12,7 +12,7 @@ import { type BackupApi, type ListedStream, RequestError } from "./backup-api.ts
 import { DamagedFileError } from "./backup-deps.ts";
 import { readLiveSet, without, writeLiveSet } from "./live-sets.ts";
 import { type Blob, blobsOf, type SavedStream, savedStateOf } from "./manifest.ts";
-import { BlockWriter, readEntries } from "./message-blocks.ts";
+import { BlockWriter, hasAnchor } from "./message-blocks.ts";
 import type { Packs } from "./packs.ts";
 import { downloadSnapshot, type Snapshot } from "./snapshot-download.ts";
 
@@ -147,7 +147,7 @@ export class StreamCopier {
       (created === base.created &&
         lastSequence >= after &&
         change.added.countBetween(0, after) === 0 &&
-        this.#hasAnchor(base, received.anchor));
+        hasAnchor(this.#packs, base, received.anchor));
     // The consumers of a stream that was recreated meanwhile do not fit its messages.
     if (!continues || (positions !== null && positions.trailer?.created !== created)) {
       return null;
@@ -172,17 +172,6 @@ export class StreamCopier {
     const keepsMessages = snapshot.config["retention"] === "limits" || trailer?.wasPaused === true;
     const hasEarlyConsumers = positions !== null || !snapshot.consumers.some(isDurable);
     return { saved, fitsPositions: trailer !== null && keepsMessages && hasEarlyConsumers };
-  }
-
-  #hasAnchor({ anchor: newest, blocks }: SavedStream, anchor: string): boolean {
-    if (anchor === "" || anchor === newest) {
-      return true;
-    }
-    const sequence = Number.parseInt(anchor, 10);
-    const block = blocks.find(({ first, last }) => first <= sequence && sequence <= last);
-    const stored =
-      block && readEntries(this.#packs, block).find((one) => one.sequence === sequence);
-    return stored !== undefined && anchorOf(stored) === anchor;
   }
 
   #saveConsumers({ consumers }: Snapshot, base: SavedStream | null): Blob | null {

@@ -23,7 +23,8 @@ export function copiesBeforeOrigins<Stream extends { readonly name: string }>(
   return groups;
 }
 
-function originsIn(config: JsonObject): readonly string[] {
+/** The names of the streams in the same account and domain that this one copies. */
+export function originsIn(config: JsonObject): readonly string[] {
   const fields = new Fields(config);
   return [fields.object("mirror"), ...fields.array("sources")].flatMap((origin) =>
     isJsonObject(origin) && origin["external"] === undefined ? [String(origin["name"])] : [],

@@ -11,10 +11,14 @@ import {
   streamsFlag,
   verify,
 } from "./backup-point-actions.ts";
+import { replay } from "./backup-replay-action.ts";
 import { restore } from "./backup-restore-action.ts";
 import { rollback } from "./backup-rollback-action.ts";
 import { type Command, type CommandDeps, type CommandLine, jsonFlag } from "./command.ts";
+import type { Flag } from "./flag-scanner.ts";
 import { loginFlags } from "./login-settings.ts";
+
+const dryRunFlag: Flag = { names: ["dry-run"], help: "only print what would change" };
 
 export const backupCommand: Command = {
   name: "backup",
@@ -24,10 +28,12 @@ export const backupCommand: Command = {
     "list|verify DIR",
     "prune DIR --keep AGE",
     "restore DIR [STREAM...] [--at TIME] [--as NAME]",
-    "rollback DIR BUCKET --at TIME [--dry-run]",
+    "replay DIR STREAM [--at TIME] [--subject FILTER] [--from NAME] [--dry-run]",
+    "rollback DIR BUCKET --at TIME [--keys FILTER] [--dry-run]",
   ],
   description: `create adds a point with every stream and its consumers to DIR, and transfers only what is new.
-restore creates streams from a point, and never replaces one. rollback writes a point's values to a live key-value bucket.
+restore creates streams from a point, and never replaces one.
+replay publishes the messages that a point has and a live stream lacks. rollback writes a point's values to a live key-value bucket.
 list, verify and prune need no server.`,
   flags: [jsonFlag, ...loginFlags],
   actions: {
@@ -58,7 +64,17 @@ list, verify and prune need no server.`,
       { names: ["no-schedules"], help: "restore without running the stored schedules" },
       { names: ["no-placement"], help: "restore without the placement's cluster and tags" },
     ],
-    rollback: [atFlag, { names: ["dry-run"], help: "only print the keys that would change" }],
+    replay: [
+      atFlag,
+      { names: ["subject"], value: "FILTER", help: "replay only the messages on these subjects" },
+      { names: ["from"], value: "NAME", help: "the stream's name in the point, if it differs" },
+      dryRunFlag,
+    ],
+    rollback: [
+      atFlag,
+      { names: ["keys"], value: "FILTER", help: "roll back only these keys, such as 'user.>'" },
+      dryRunFlag,
+    ],
   },
   run,
 };
@@ -67,7 +83,14 @@ list, verify and prune need no server.`,
 type Action = (line: CommandLine, out: BackupOutput, deps: CommandDeps) => object | Promise<object>;
 
 async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
-  const actions: Readonly<Record<string, Action>> = { create, verify, prune, restore, rollback };
+  const actions: Readonly<Record<string, Action>> = {
+    create,
+    verify,
+    prune,
+    restore,
+    replay,
+    rollback,
+  };
   const out = new BackupOutput(deps, line.flags.has("json"));
   return out.finish(await (actions[line.action] ?? list)(line, out, deps));
 }

@@ -103,7 +103,7 @@ export class BackupWorld {
 
   /** Returns the sequence. */
   async put(subject: string, body: string, headers = ""): Promise<number> {
-    const block = headers === "" ? "" : `NATS/1.0\r\n${headers}\r\n\r\n`;
+    const block = headers === "" ? "" : `${headers}\r\n`;
     const reply = await this.cluster.client(0).request(subject, body, block, 20_000);
     expect(reply?.body).toContain('"seq"');
     return JSON.parse(reply?.body ?? "").seq;

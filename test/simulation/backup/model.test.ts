@@ -1,9 +1,10 @@
-// Changes an account at random, takes points and prunes them. Every remaining point must restore to
-// what a model of the streams had at its time, and a prune must leave no other message on the disk.
+// Changes an account at random, takes points, replays and prunes them. Every remaining point must
+// restore to what a model of the streams had at its time, a replay must append exactly the missing
+// messages, and a prune must leave no other message on the disk.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
-import { BackupWorld, type StoredMessage, spare } from "./backup-world.ts";
+import { BackupWorld, jsonIn, type StoredMessage, spare } from "./backup-world.ts";
 
 const names = ["LOG", "KEYS", "CACHE"] as const;
 const steps = 70;
@@ -56,6 +57,7 @@ class ModelRun {
       (name) => (random.isOne(2) ? this.#recreate(name) : this.#prune()),
       (name) => (this.#world.replicas > 1 ? this.#stepDown(name) : this.#setBack()),
       ...Array.from({ length: 3 }, () => () => this.#takePoint()),
+      ...Array.from({ length: 3 }, () => (name: string) => this.#replay(name)),
     ];
     for (let step = 0; step < steps; step++) {
       await random.pick(changes)(random.pick(names));
@@ -134,6 +136,35 @@ class ModelRun {
     await this.#world.api(`STREAM.UPDATE.${name}`, this.#configOf(name));
   }
 
+  /** The data of each publish is unique, so it identifies a message and its copies. */
+  async #replay(name: string): Promise<void> {
+    const world = this.#world;
+    const { random } = world.cluster.simulation;
+    if (this.#points.length === 0) {
+      return;
+    }
+    const { time, streams } = random.pick(this.#points);
+    const filter = random.isOne(3) ? `${name}.${random.below(6)}` : ">";
+    const words = `replay ${name} --at ${time} --subject ${filter}`;
+    const { messages, last, maxMessages } = this.#stream(name);
+    const copies = (streams.get(name)?.messages ?? [])
+      .filter(({ subject }) => filter === ">" || subject === filter)
+      .filter(({ data }) => !messages.some((one) => one.data === data))
+      .map((message, at) => ({ ...message, seq: last + 1 + at }));
+    if (name === "KEYS") {
+      expect(await world.failed(words)).toContain("has max_msgs_per_subject");
+    } else {
+      const needed = messages.length + copies.length;
+      if (needed > maxMessages) {
+        expect(await world.failed(words)).toContain(`raise it to at least ${needed},`);
+        await this.#limit(name, needed);
+      }
+      expect(jsonIn(await world.done(`${words} --json`)).replayed).toBe(copies.length);
+      this.#change(name, { messages: [...messages, ...copies], last: last + copies.length });
+    }
+    expect(plainMessages(await world.messages(name))).toEqual(this.#stream(name).messages);
+  }
+
   async #stepDown(name: string): Promise<void> {
     await this.#world.api(`STREAM.LEADER.STEPDOWN.${name}`);
     await this.#world.api(`STREAM.INFO.${name}`);
@@ -202,12 +233,7 @@ class ModelRun {
       for (const [name, { messages, maxMessages }] of streams) {
         const last = Math.max(...this.#points.map((point) => point.streams.get(name)?.last ?? 0));
         const restored = await world.messages(name, spare);
-        const plain = restored.map(({ seq, subject, data }) => ({
-          seq,
-          subject,
-          data: atob(data ?? ""),
-        }));
-        expect(plain).toEqual([...messages]);
+        expect(plainMessages(restored)).toEqual(messages);
         expect(restored).toEqual(stored.get(name) ?? []);
         expect(await world.api(`STREAM.INFO.${name}`, "", spare)).toMatchObject({
           config: { max_msgs: maxMessages },
@@ -216,6 +242,10 @@ class ModelRun {
       }
     }
   }
+}
+
+function plainMessages(stored: readonly StoredMessage[]): readonly ModelMessage[] {
+  return stored.map(({ seq, subject, data }) => ({ seq, subject, data: atob(data ?? "") }));
 }
 
 function idIn(data: string): string {
