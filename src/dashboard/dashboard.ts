@@ -91,6 +91,7 @@ export class Dashboard implements Disposable {
       ["accounts", (query, user) => this.#accounts(query, user)],
       ["load", (query, user) => this.#load(query, user)],
       ["stream", (query, user) => this.#stream(query, user)],
+      ["dependents", (query, user) => this.#dependents(query, user)],
     ]);
   }
 
@@ -159,8 +160,8 @@ export class Dashboard implements Disposable {
 
   async #stream(query: URLSearchParams, user: Joined | null): Promise<HttpResponse> {
     const account = query.get("account") ?? "";
-    if (user !== null && !user.isSystem && user.account !== account) {
-      return jsonResponse({ error: "this page belongs to another account" }, 403);
+    if (!mayView(user, account)) {
+      return otherAccountResponse();
     }
     const page = await this.#cluster.stream({
       account,
@@ -171,6 +172,13 @@ export class Dashboard implements Disposable {
       ...windowOf(query),
     });
     return page === null ? jsonResponse({ error: "stream not found" }, 404) : jsonResponse(page);
+  }
+
+  async #dependents(query: URLSearchParams, user: Joined | null): Promise<HttpResponse> {
+    const account = query.get("account") ?? "";
+    return mayView(user, account)
+      ? jsonResponse(await this.#cluster.dependents(account, query.get("name") ?? ""))
+      : otherAccountResponse();
   }
 
   [Symbol.dispose](): void {
@@ -186,6 +194,14 @@ export class Dashboard implements Disposable {
  */
 function onlyAccountOf(user: Joined | null): string {
   return user === null || user.isSystem ? "" : user.account;
+}
+
+function mayView(user: Joined | null, account: string): boolean {
+  return user === null || user.isSystem || user.account === account;
+}
+
+function otherAccountResponse(): HttpResponse {
+  return jsonResponse({ error: "this page belongs to another account" }, 403);
 }
 
 function loginPolicyOf(view: ServerView, isPortGuarded: boolean): LoginPolicy {

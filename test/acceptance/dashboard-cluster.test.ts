@@ -128,6 +128,47 @@ test("any server shows the streams, problems and failed servers of the whole clu
   await connection.close();
 });
 
+test("a stream's dependents are found on every server, and a failed server is named", async () => {
+  await using mesh = await ServerMesh.start(
+    [0, 1, 2].map((at) => ({ config: `server_tags: [t${at}], jetstream { store_dir: streams }` })),
+  );
+  await using connection = await connect({ port: mesh.at(0).port });
+  const manager = await jetstreamManager(connection, { timeout: 1000, checkAPI: false });
+  const far = { placement: { cluster: "mesh", tags: ["t2"] } };
+  for (const config of [
+    { name: "DEAD", subjects: ["dead.>"], num_replicas: 3 },
+    { name: "JOBS", ...far },
+    { name: "COPY", mirror: { name: "DEAD" }, ...far },
+    { name: "ALL", sources: [{ name: "JOBS" }, { name: "DEAD" }], num_replicas: 3 },
+    { name: "FOREIGN", mirror: { name: "DEAD", external: { api: "$JS.hub.API" } } },
+  ]) {
+    await waitUntil(config.name, () => manager.streams.add(config).catch(() => null), waitMillis);
+  }
+  for (const [name, metadata] of [
+    ["worker", { "midge.dead_letter.subject": "dead.jobs" }],
+    ["plain", {}],
+  ] as const) {
+    const config = { durable_name: name, ack_policy: "explicit", metadata } as const;
+    await waitUntil(
+      name,
+      () => manager.consumers.add("JOBS", config).catch(() => null),
+      waitMillis,
+    );
+  }
+  const read = () => mesh.at(0).page("/dashboard/dependents?account=$G&name=DEAD");
+  const copies = [
+    { kind: "mirror", stream: "COPY" },
+    { kind: "source", stream: "ALL" },
+  ];
+  expect(await read()).toEqual({
+    dependents: [{ kind: "dead_letters", stream: "JOBS", consumer: "worker" }, ...copies],
+    missing: [],
+  });
+  mesh.at(2).signal("SIGKILL");
+  await mesh.at(2).exited();
+  expect(await read()).toEqual({ dependents: copies, missing: ["s2"] });
+});
+
 test("a server without JetStream stays listed after it fails", async () => {
   await using mesh = await ServerMesh.start([{}, {}]);
   const viewer = mesh.at(0);

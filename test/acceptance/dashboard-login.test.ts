@@ -294,6 +294,8 @@ test("ordering keys are shown only to their account and the system account, and 
       paths.filter((_, at) => responses[at]?.text.includes(text));
     expect([user, containing("alice")]).toEqual([user, withKey]);
     expect([user, containing("RED_INC")]).toEqual([user, withAccount]);
+    const { status } = await page.get("dashboard/dependents?account=RED_INC&name=APPLES");
+    expect([user, status]).toEqual([user, user === "blue" ? 403 : 200]);
   }
   const options = JSON.stringify({ streams: true, consumer: true, config: true });
   const jsz = await (await connectAs("admin")).request("$SYS.REQ.SERVER.PING.JSZ", options);

@@ -157,6 +157,17 @@ export class ClusterPages implements Disposable {
     return bestInformed(successful(await this.#queries.queryAll("stream", query)));
   }
 
+  /** `missing` names the servers that have sent no report. */
+  async dependents(account: string, stream: string): Promise<object> {
+    const replies = await this.#repliesOf("", "dependents", { account, stream });
+    const found = successful(replies).flatMap((reply) => new Fields(reply).array("dependents"));
+    const distinct = new Map(found.map((one) => [JSON.stringify(one), one]));
+    return {
+      dependents: [...distinct.keys()].sort().map((key) => distinct.get(key)),
+      missing: [...replies].filter(([, reply]) => !reply.ok).map(([name]) => name),
+    };
+  }
+
   [Symbol.dispose](): void {
     this.#timer?.[Symbol.dispose]();
   }

@@ -20,6 +20,7 @@ import type { Host } from "../../ports/host.ts";
 import { AssetHistory } from "./asset-history.ts";
 import { connectionIndex, connectionRows } from "./connection-reports.ts";
 import { FindingLists } from "./finding-lists.ts";
+import { streamDependents } from "./stream-dependents.ts";
 import { type IndexEntry, streamDetail, streamIndex, streamRows } from "./stream-reports.ts";
 
 const replyTimeoutMillis = 1500;
@@ -50,7 +51,14 @@ export interface ClusterQueriesDeps {
 }
 
 export type QueryKind =
-  "report" | "index" | "rows" | "stream" | "connections" | "connection-rows" | "load";
+  | "report"
+  | "index"
+  | "rows"
+  | "stream"
+  | "dependents"
+  | "connections"
+  | "connection-rows"
+  | "load";
 export type Reply = Result<JsonObject, string>;
 
 /** Returns the server's report with the findings of one account, or with all findings for "". */
@@ -250,6 +258,8 @@ function* streamReport(view: ServerView, history: AssetHistory, query: Fields): 
     }
     case "rows":
       return yield* streamRows(jetStream, entriesIn(query));
+    case "dependents":
+      return yield* streamDependents(jetStream, account, text("stream"));
     case "stream":
       return yield* streamDetail(jetStream, history, {
         account,

@@ -16,6 +16,7 @@ export type {
   SharedHost,
 } from "../api/cluster-status.ts";
 export type { AssetFailure } from "../assets/account-deps.ts";
+export { deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
 export type { ConsumerPosition, ConsumerStatus } from "../consumer/consumer-status.ts";
 export type { LimitUse } from "../consumer/limit-use.ts";
 export { describeMissed, type MissedCounts, warnsOfMissed } from "../consumer/missed-messages.ts";
