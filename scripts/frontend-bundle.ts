@@ -4,7 +4,6 @@
 
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { keptKeys } from "../src/formats/metadata-settings.ts";
 
 const root: string = resolve(import.meta.dir, "..");
 const target: string = join(root, "frontend-bundle", "dashboard.txt");
@@ -18,7 +17,7 @@ async function bundled(entry: string): Promise<string> {
     entrypoints: [join(root, "frontend", entry)],
     target: "browser",
     minify: true,
-    define: { "process.env.NODE_ENV": '"production"', keptMetadataKeys: JSON.stringify(keptKeys) },
+    define: { "process.env.NODE_ENV": '"production"' },
   });
   const text = await (outputs[0]?.text() ?? "");
   // Escape closing tags, so that the inlined text cannot end its own element.

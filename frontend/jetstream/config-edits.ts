@@ -1,13 +1,8 @@
 // Applies the settings that the user has changed in a form to the current configuration, which
 // another client may have changed since the form was loaded.
 
+import { keptKeys } from "../../src/formats/metadata-settings.ts";
 import { type Config, type ConfigField, configOf, fieldText, typedText } from "./config-fields.ts";
-
-/**
- * The server keeps these metadata keys if an update omits them. `scripts/frontend-bundle.ts` takes
- * them from the table of settings, so that the page need not include the whole table.
- */
-declare const keptMetadataKeys: readonly string[];
 
 /** Distinguishes the metadata's keys from the settings. */
 const inMetadata = "metadata ";
@@ -70,7 +65,8 @@ export function editOf(
     ) {
       continue;
     }
-    const isRemoved = mine.get(path) === undefined && keptMetadataKeys.includes(key);
+    // The server keeps some metadata keys if an update omits them.
+    const isRemoved = mine.get(path) === undefined && keptKeys.includes(key);
     result.set(path, isRemoved ? "" : mine.get(path));
     changes.push(`${path}=${own}`);
     if (other !== old && other !== own) {

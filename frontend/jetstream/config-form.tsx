@@ -3,9 +3,10 @@
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { isUnanswered } from "../api/http.ts";
+import type { StreamInfo } from "../api/responses.ts";
 import { useFetched } from "../api/use-fetched.ts";
+import type { Run, Warning } from "../ui/action.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import type { Run } from "../ui/action-dialog.tsx";
 import { Field } from "../ui/field.tsx";
 import { ErrorText } from "../ui/format.tsx";
 import { editOf } from "./config-edits.ts";
@@ -19,19 +20,16 @@ import {
   otherSettings,
 } from "./config-fields.ts";
 
-interface ConfigButtonProps {
+interface ConfigButtonProps<T extends Warning = Warning> {
   readonly title: string;
   readonly description: string;
   readonly fields: readonly ConfigField[];
   /** Returns the configuration that the form starts with. */
   load(): Promise<Config>;
   /** Resolves with a sentence that says what has happened. */
-  save(config: Config): Promise<string>;
-  /**
-   * Is given for an edit. Resolves with a warning if the change will remove messages, and otherwise
-   * with "".
-   */
-  removalsOf?(current: Config, next: Config): Promise<string>;
+  save(config: Config, warning: T | null): Promise<string>;
+  /** Is given for an edit. Resolves with null if the change needs no second confirmation. */
+  warningOf?(current: Config, next: Config, info: StreamInfo | null): Promise<T | null>;
 }
 
 function Input({
@@ -102,23 +100,23 @@ function Inputs({ fields, load }: ConfigButtonProps): JSX.Element {
   );
 }
 
-export function ConfigButton(props: ConfigButtonProps): JSX.Element {
-  const { title, description, fields, save, removalsOf } = props;
+export function ConfigButton<T extends Warning>(props: ConfigButtonProps<T>): JSX.Element {
+  const { title, description, fields, save, warningOf } = props;
   const loaded = useRef<Config>({});
   const load = async (): Promise<Config> => {
     loaded.current = await props.load();
     return loaded.current;
   };
-  const saved = (config: Config): Promise<string> =>
-    save(config).catch((failure: unknown) => {
+  const saved = (config: Config, warning: T | null): Promise<string> =>
+    save(config, warning).catch((failure: unknown) => {
       throw isUnanswered(failure) ? failure : atField(fields, failure);
     });
-  const run = async (form: FormData, { confirm }: Run): Promise<string> => {
+  const run = async (form: FormData, { confirm, warn, info }: Run): Promise<string> => {
     if (!form.has(otherField)) {
       throw new Error("The current configuration has not been loaded.");
     }
-    if (removalsOf === undefined) {
-      return saved(configOf(fields, form));
+    if (warningOf === undefined) {
+      return saved(configOf(fields, form), null);
     }
     const current = await props.load();
     const { config, changes, conflicts } = editOf(fields, form, loaded.current, current);
@@ -126,14 +124,9 @@ export function ConfigButton(props: ConfigButtonProps): JSX.Element {
       return "Nothing was changed.";
     }
     if (conflicts.length > 0) {
-      const question = `Another client has changed the configuration: ${conflicts.join("; ")}.`;
-      confirm(question, question + changes);
+      confirm(`Another client has changed the configuration: ${conflicts.join("; ")}.`, changes);
     }
-    const warning = await removalsOf(current, config);
-    if (warning !== "") {
-      confirm(warning, changes);
-    }
-    return saved(config);
+    return saved(config, await warn(changes, () => warningOf(current, config, info)));
   };
   return (
     <ActionButton title={title} description={description} run={run}>

@@ -5,14 +5,23 @@ import { useContext } from "preact/hooks";
 import type { ConsumerInfo } from "../api/responses.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { dateTime } from "../ui/format.tsx";
+import { FieldError } from "../ui/field.tsx";
+import { dateTime, plural } from "../ui/format.tsx";
 import { linkToConsumers } from "../ui/route.ts";
 import type { Config, ConfigField } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
 import { ResetButton } from "./consumer-reset.tsx";
 import { DefinitionButton } from "./definition.tsx";
-import { deleteConsumerEffect, pauseEffect, StreamSettings } from "./effects.ts";
-import { filterRemovals } from "./removals.ts";
+import {
+  type Backlog,
+  backlogChange,
+  deleteConsumerEffect,
+  pauseEffect,
+  StreamSettings,
+  unfinishedOf,
+} from "./effects.ts";
+import { consumerRefusal } from "./protection.ts";
+import { isNarrowed } from "./removals.ts";
 import { currentConfig, requireNew } from "./stream-forms.tsx";
 
 const minuteMillis = 60_000;
@@ -89,7 +98,7 @@ export function filtersOf(config: Config): readonly string[] {
  * A single filter goes into the request's subject, as client libraries send it, because permissions
  * may depend on it.
  */
-function save(stream: string, name: string, form: Config, action: string): Promise<unknown> {
+function save(stream: string, name: string, form: Config, action: string): Promise<Backlog> {
   const [filter, ...more] = filtersOf(form);
   const isSingle = filter !== undefined && more.length === 0;
   const config = isSingle ? { ...form, filter_subjects: undefined, filter_subject: filter } : form;
@@ -114,6 +123,48 @@ export function CreateConsumerButton({ stream }: { readonly stream: string }): J
   );
 }
 
+function EditConsumerButton(props: {
+  readonly stream: string;
+  readonly name: string;
+}): JSX.Element {
+  const { stream, name } = props;
+  const infoOperation = `CONSUMER.INFO.${stream}.${name}`;
+  const load = async (): Promise<Config> => {
+    const config = await currentConfig(infoOperation);
+    return { ...config, filter_subject: undefined, filter_subjects: filtersOf(config) };
+  };
+  return (
+    <ConfigButton
+      title="Edit consumer"
+      description={`Saves the settings of ${name} that you change here. Its delivery state is kept.`}
+      warningOf={async (current, next, info) => {
+        const isInterest = info?.config.retention === "interest";
+        if (!(isInterest && isNarrowed(filtersOf(current), filtersOf(next)))) {
+          return null;
+        }
+        const message = unfinishedOf(await api<Backlog>(infoOperation));
+        const refusal = consumerRefusal(info.config, current, message, "narrow");
+        if (refusal !== "") {
+          throw new FieldError("filter_subjects", refusal);
+        }
+        return {
+          description:
+            "The stream permanently deletes the messages that leave the filter, unless another consumer is waiting for them.",
+          figures: `That is up to ${plural(message, "message")}.`,
+          losses: { message },
+        };
+      }}
+      fields={fields}
+      load={load}
+      save={async (config, warning) => {
+        const after = unfinishedOf(await save(stream, name, config, "update"));
+        const change = warning === null ? "" : backlogChange(warning.losses.message, after);
+        return `Updated the consumer ${name}.${change}`;
+      }}
+    />
+  );
+}
+
 export function ConsumerActions(props: {
   readonly account: string;
   readonly stream: string;
@@ -126,26 +177,9 @@ export function ConsumerActions(props: {
     await api(`CONSUMER.PAUSE.${stream}.${name}`, { pause_until: until && new Date(until) });
     return until === undefined ? `Resumed ${name}.` : `Paused ${name} until ${dateTime(until)}.`;
   };
-  const load = async (): Promise<Config> => {
-    const config = await currentConfig(`CONSUMER.INFO.${stream}.${name}`);
-    return { ...config, filter_subject: undefined, filter_subjects: filtersOf(config) };
-  };
   return (
     <div class="buttons">
-      <ConfigButton
-        title="Edit consumer"
-        description={`Saves the settings of ${name} that you change here. Its delivery state is kept.`}
-        removalsOf={async (current, next) =>
-          settings?.retention === "interest"
-            ? filterRemovals(filtersOf(current), filtersOf(next))
-            : ""
-        }
-        fields={fields}
-        load={load}
-        save={(config) =>
-          save(stream, name, config, "update").then(() => `Updated the consumer ${name}.`)
-        }
-      />
+      <EditConsumerButton stream={stream} name={name} />
       <DefinitionButton stream={stream} consumer={name} />
       {paused ? (
         <ActionButton
@@ -171,9 +205,12 @@ export function ConsumerActions(props: {
       <ActionButton
         title="Delete consumer"
         {...deleteConsumerEffect(settings, name)}
-        run={() =>
-          api(`CONSUMER.DELETE.${stream}.${name}`).then(() => `Deleted the consumer ${name}.`)
-        }
+        run={async (_, { info }) => {
+          await api(`CONSUMER.DELETE.${stream}.${name}`);
+          const [last] = info?.consumers ?? [];
+          const backlog = last && ` with ${plural(unfinishedOf(last), "unfinished message")}`;
+          return `Deleted the consumer ${name}${backlog ?? ""}.`;
+        }}
         onDone={() => {
           location.hash = linkToConsumers(account, stream);
         }}

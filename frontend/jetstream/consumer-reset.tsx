@@ -6,7 +6,13 @@ import type { ConsumerInfo } from "../api/responses.ts";
 import { messagesOf } from "../api/stored-messages.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { resetEffect, StreamSettings } from "./effects.ts";
+import {
+  type Backlog,
+  backlogChange,
+  resetEffect,
+  StreamSettings,
+  unfinishedOf,
+} from "./effects.ts";
 
 /** With any other deliver policy, the server resets a consumer only to its ack floor. */
 const movablePolicies: readonly unknown[] = ["all", "by_start_sequence", "by_start_time"];
@@ -83,10 +89,14 @@ export function ResetButton({
     <ActionButton
       title="Reset"
       {...resetEffect(settings, name)}
-      run={async (form) => {
+      run={async (form, { info }) => {
         const seq = await sequenceOf(stream, form);
-        const reply = await api<{ reset_seq: number }>(`CONSUMER.RESET.${stream}.${name}`, { seq });
-        return `${name} now delivers from sequence ${reply.reset_seq}.`;
+        const reply = await api<Backlog & { reset_seq: number }>(
+          `CONSUMER.RESET.${stream}.${name}`,
+          { seq },
+        );
+        const change = backlogChange(unfinishedOf(info?.consumers[0]), unfinishedOf(reply));
+        return `${name} now delivers from sequence ${reply.reset_seq}.${change}`;
       }}
     >
       <PositionFields policy={config["deliver_policy"]} />

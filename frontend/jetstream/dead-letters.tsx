@@ -8,8 +8,9 @@ import { headerOf, messagesOf, type StoredMessage } from "../api/stored-messages
 import { subjectCounts } from "../api/stream-subjects.ts";
 import { useChanges, useFetched, useFollowed } from "../api/use-fetched.ts";
 import { asUser } from "../session/session.ts";
+import type { Run } from "../ui/action.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { failureText, type Run } from "../ui/action-dialog.tsx";
+import { failureText } from "../ui/action-dialog.tsx";
 import { count, dateTime, ErrorText, Name, Panel, plural } from "../ui/format.tsx";
 import { Expandable, MessageView } from "../ui/message-view.tsx";
 import { CursorPager, emptyText, useCursor } from "../ui/table.tsx";

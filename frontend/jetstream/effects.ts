@@ -2,12 +2,16 @@
 // on the stream's current configuration: its kind, its retention policy and its limits.
 
 import { type Context, createContext } from "preact";
-import type { StreamConfig, StreamInfo } from "../api/responses.ts";
+import type { ConsumerInfo, StreamConfig, StreamInfo } from "../api/responses.ts";
+import { subjectCounts } from "../api/stream-subjects.ts";
+import { untilFailure } from "../api/until-failure.ts";
 import type { PublishAck } from "../session/session.ts";
-import type { Effect } from "../ui/action-dialog.tsx";
-import { plural } from "../ui/format.tsx";
+import type { Effect } from "../ui/action.ts";
+import { count, plural } from "../ui/format.tsx";
+import { subjectProblem } from "../ui/subject-input.tsx";
 import { durationText } from "./durations.ts";
-import { kindOf, ownName } from "./stream-forms.tsx";
+import { consumerRefusal, refusalOf } from "./protection.ts";
+import { kindOf } from "./stream-forms.tsx";
 
 /** The configuration of the stream that the current page belongs to. */
 export const StreamSettings: Context<StreamConfig | null> = createContext<StreamConfig | null>(
@@ -56,6 +60,16 @@ function sentences(...parts: readonly (string | false)[]): string {
   return parts.filter(Boolean).join(" ");
 }
 
+/**
+ * Returns an effect that the dialog describes again whenever the stream's configuration changes.
+ */
+function following<T extends Settings>(
+  config: T,
+  describe: (config: T | StreamConfig, info?: StreamInfo) => Effect,
+): Effect {
+  return { ...describe(config), follow: (info) => describe(info.config, info) };
+}
+
 /** Says what a new revision, which may be a delete marker, does to the key's earlier ones. */
 function historyText(config: Settings): string {
   const history = historyOf(config);
@@ -73,33 +87,43 @@ function historyText(config: Settings): string {
 }
 
 /** `action` is the sentence that says which value is written. */
-export function putEffect(config: Settings, action: string): Effect {
-  return { description: `${action} ${historyText(config)}`, canDestroy: historyOf(config) === 1 };
+export function putEffect(shown: Settings, action: string): Effect {
+  return following(shown, (config) => ({
+    description: `${action} ${historyText(config)}`,
+    canDestroy: historyOf(config) === 1,
+  }));
 }
 
-export function deleteKeyEffect(config: Settings, key: string): Effect {
-  return { description: `Deletes the key ${key}. ${historyText(config)}`, isDestructive: true };
+export function deleteKeyEffect(shown: Settings, key: string): Effect {
+  return following(shown, (config) => ({
+    description: `Deletes the key ${key}. ${historyText(config)}`,
+    isDestructive: true,
+  }));
 }
 
-export function publishEffect(config: StreamConfig): Effect {
-  const canDestroy = displacesMessages(config);
-  const description = sentences(
-    `The message is delivered to any subscribers, and stored in ${config.name} if its subject matches.`,
-    config.retention === "interest" && "It is kept only if a consumer is interested in it.",
-    canDestroy && "If it exceeds a limit of the stream, older messages are permanently deleted.",
-  );
-  return { description, canDestroy };
+export function publishEffect(shown: StreamConfig): Effect {
+  return following(shown, (config) => {
+    const canDestroy = displacesMessages(config);
+    const description = sentences(
+      `The message is delivered to any subscribers, and stored in ${config.name} if its subject matches.`,
+      config.retention === "interest" && "It is kept only if a consumer is interested in it.",
+      canDestroy && "If it exceeds a limit of the stream, older messages are permanently deleted.",
+    );
+    return { description, canDestroy };
+  });
 }
 
-export function republishEffect(config: Settings, seq: number): Effect {
-  const canDestroy = displacesMessages(config);
-  const description = sentences(
-    `Publishes a copy of message ${seq}, without its message ID and other Nats- headers except Nats-TTL and Nats-Incr.`,
-    canDestroy
-      ? "If the copy exceeds a limit of this stream, older messages are permanently deleted, which may include the original."
-      : "The original stays.",
-  );
-  return { description, canDestroy };
+export function republishEffect(shown: Settings, seq: number): Effect {
+  return following(shown, (config) => {
+    const canDestroy = displacesMessages(config);
+    const description = sentences(
+      `Publishes a copy of message ${seq}, without its message ID and other Nats- headers except Nats-TTL and Nats-Incr.`,
+      canDestroy
+        ? "If the copy exceeds a limit of this stream, older messages are permanently deleted, which may include the original."
+        : "The original stays.",
+    );
+    return { description, canDestroy };
+  });
 }
 
 export function deleteMessageEffect(config: Settings, seq: number): Effect {
@@ -112,64 +136,115 @@ export function deleteMessageEffect(config: Settings, seq: number): Effect {
   return { description, isDestructive: true };
 }
 
-export function purgeEffect({ config: { name }, state }: StreamInfo): Effect {
+/** `counted` is the number of messages that match the filter, or null if it is not known. */
+function purgeFigures(shown: StreamInfo, { state }: StreamInfo, counted: number | null): string {
+  if (state === undefined || shown.state === undefined) {
+    return "";
+  }
+  const later = state.last_seq - shown.state.last_seq;
+  const messages = Math.min(counted ?? state.messages, shown.state.messages);
+  const isExact = messages === 0 || (later === 0 && counted !== null);
+  return sentences(
+    `That is ${isExact ? "" : "at most "}${plural(messages, "message")}.`,
+    later > 0 && `It spares ${plural(later, "later message")}.`,
+  );
+}
+
+export function purgeEffect(shown: StreamInfo): Effect {
+  const { name } = shown.config;
   const { prefix } = kindOf(name);
   const description = sentences(
-    `Permanently deletes the ${plural(state?.messages ?? 0, "message")} in ${name} up to sequence ${state?.last_seq}, or only those on one subject.`,
+    `Permanently deletes the messages in ${name} up to sequence ${shown.state?.last_seq}, or only those on one subject.`,
     prefix === "KV_" && "The keys are deleted with their history, and watchers are not notified.",
     prefix === "OBJ_" && "The objects that they belong to can no longer be read.",
   );
-  return { description, isDestructive: true };
-}
-
-export function deleteStreamEffect({ config: { name }, state }: StreamInfo): Effect {
-  const { noun, prefix } = kindOf(name);
-  const messages =
-    state === undefined
-      ? "all its data"
-      : `its ${plural(state.messages, "message")} and ${plural(state.consumer_count, "consumer")}`;
-  const contents = { KV_: "all its keys and their history", OBJ_: "all its objects" }[prefix];
-  return {
-    description: `Permanently deletes the ${noun} ${ownName(name)} with ${contents ?? messages}.`,
-    isDestructive: true,
+  const effect = { description, isDestructive: true };
+  const countsOf = untilFailure(subjectCounts);
+  const follow = async (info: StreamInfo, values: FormData): Promise<Effect> => {
+    const filter = String(values.get("filter")).trim();
+    const isLiteral = filter !== "" && subjectProblem(filter, "literal") === "";
+    // A wildcard is not counted, because the reply would list every subject that it matches.
+    const found = isLiteral ? await countsOf(name, filter) : null;
+    const matching = found && (found.counts[0]?.[1] ?? 0);
+    const counted = filter === "" ? (info.state?.messages ?? null) : matching;
+    const refusal = refusalOf(info.config, "every purge except that of one literal subject");
+    const figures = purgeFigures(shown, info, counted);
+    return { ...effect, figures, refusal: isLiteral ? "" : refusal };
   };
+  return { ...effect, follow };
 }
 
-export function pauseEffect(config: Settings, name: string): Effect {
-  const description = sentences(
-    `Pauses delivery for the consumer ${name}.`,
-    hasLimit(config, "max_age") || displacesMessages(config) || config?.["allow_msg_ttl"] === true
-      ? "The stream's limits still apply, so messages may be deleted before they are delivered."
-      : "Messages remain in the stream.",
-  );
-  return { description };
+export function pauseEffect(shown: Settings, name: string): Effect {
+  return following(shown, (config) => ({
+    description: sentences(
+      `Pauses delivery for the consumer ${name}.`,
+      hasLimit(config, "max_age") || displacesMessages(config) || config?.["allow_msg_ttl"] === true
+        ? "The stream's limits still apply, so messages may be deleted before they are delivered."
+        : "Messages remain in the stream.",
+    ),
+  }));
 }
 
-export function resetEffect(config: Settings, name: string): Effect {
-  const description = sentences(
-    `The consumer ${name} delivers every stored message from this position on, even those that were acknowledged. It skips the earlier ones.`,
-    config?.retention === "workqueue" &&
-      "Skipped jobs stay in the queue. A reset to the ack floor also skips the jobs that were given up before the first unfinished one, for example at max_deliver. To deliver such a job again, reset to its sequence.",
-    config?.retention === "interest" &&
-      "The stream permanently deletes the skipped messages that no other consumer is waiting for.",
-  );
-  return { description, isDestructive: true };
+export type Backlog = Pick<ConsumerInfo, "num_pending" | "num_ack_pending">;
+
+/** The messages that a consumer has not received or not acknowledged. */
+export function unfinishedOf(consumer: Backlog | undefined): number {
+  return (consumer?.num_pending ?? 0) + (consumer?.num_ack_pending ?? 0);
 }
 
-export function skipEffect(config: Settings, seq: number): Effect {
-  const description = sentences(
-    `Terminates message ${seq}, so that the later messages of its key are delivered.`,
-    deletesConsumed(config) &&
-      "The stream deletes it permanently, unless another consumer is waiting for it.",
-  );
-  return { description, isDestructive: true };
+/** Returns a sentence, with a leading space, for the result of an action. */
+export function backlogChange(before: number, after: number): string {
+  return ` It had ${plural(before, "unfinished message")}, and now has ${count(after)}.`;
 }
 
-export function deleteConsumerEffect(config: Settings, name: string): Effect {
-  const description = sentences(
-    `Permanently deletes the consumer ${name} and its delivery state.`,
-    config?.retention === "interest" &&
-      "The stream also deletes the messages that no other consumer is waiting for.",
-  );
-  return { description, isDestructive: true };
+/** `info` lists only the consumer of the page. */
+function backlogText(info: StreamInfo | undefined): string {
+  const [consumer] = info?.consumers ?? [];
+  const bound = consumer?.counting ? "at most " : "";
+  return consumer === undefined
+    ? ""
+    : `It has ${bound}${plural(unfinishedOf(consumer), "unfinished message")}.`;
+}
+
+export function resetEffect(shown: Settings, name: string): Effect {
+  return following(shown, (config, info) => ({
+    description: sentences(
+      `The consumer ${name} delivers every stored message from this position on, even those that were acknowledged. It skips the earlier ones.`,
+      config?.retention === "workqueue" &&
+        "Skipped jobs stay in the queue. A reset to the ack floor also skips the jobs that were given up before the first unfinished one, for example at max_deliver. To deliver such a job again, reset to its sequence.",
+      config?.retention === "interest" &&
+        "The stream permanently deletes the skipped messages that no other consumer is waiting for.",
+    ),
+    figures: backlogText(info),
+    isDestructive: true,
+  }));
+}
+
+export function skipEffect(shown: Settings, seq: number): Effect {
+  return following(shown, (config) => ({
+    description: sentences(
+      `Terminates message ${seq}, so that the later messages of its key are delivered.`,
+      deletesConsumed(config) &&
+        "The stream deletes it permanently, unless another consumer is waiting for it.",
+    ),
+    isDestructive: true,
+  }));
+}
+
+export function deleteConsumerEffect(shown: Settings, name: string): Effect {
+  return following(shown, (config, info) => {
+    const isInterest = config?.retention === "interest";
+    const [consumer] = info?.consumers ?? [];
+    const unfinished = unfinishedOf(consumer);
+    return {
+      description: sentences(
+        `Permanently deletes the consumer ${name} and its delivery state.`,
+        isInterest && "The stream also deletes the messages that no other consumer is waiting for.",
+      ),
+      figures: backlogText(info),
+      losses: isInterest && info ? { "unfinished message": unfinished } : {},
+      refusal: consumerRefusal(config, consumer?.config, unfinished, "delete"),
+      isDestructive: true,
+    };
+  });
 }

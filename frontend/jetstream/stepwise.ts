@@ -1,6 +1,7 @@
 // Runs an action of many steps, and reports how far it has come, also if it stops early.
 
-import { failureText, type Run } from "../ui/action-dialog.tsx";
+import type { Run } from "../ui/action.ts";
+import { failureText } from "../ui/action-dialog.tsx";
 
 /** `describe` words the number of finished steps. Resolves with the outcome. */
 export async function stepwise(

@@ -6,8 +6,10 @@ import { api, headersOf, send, store } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { oneSubject, plural } from "../ui/format.tsx";
 import { DefinitionButton } from "./definition.tsx";
-import { deleteStreamEffect, publishEffect, purgeEffect, storedText } from "./effects.ts";
-import { EditStreamButton, kindOf, ownName, plainStream } from "./stream-forms.tsx";
+import { publishEffect, purgeEffect, storedText } from "./effects.ts";
+import { hasProtection, withoutProtection } from "./protection.ts";
+import { deletedText, deleteStreamEffect } from "./stream-deletion.ts";
+import { currentConfig, EditStreamButton, kindOf, ownName, plainStream } from "./stream-forms.tsx";
 
 async function publish({ config }: StreamInfo, values: FormData): Promise<string> {
   const [subject, text] = [String(values.get("subject")).trim(), String(values.get("text"))];
@@ -19,13 +21,29 @@ async function publish({ config }: StreamInfo, values: FormData): Promise<string
   return `Published. ${config.name} does not acknowledge messages.`;
 }
 
+function EndProtectionButton({ name }: { readonly name: string }): JSX.Element {
+  return (
+    <ActionButton
+      title="End protection"
+      canDestroy
+      description={`Any user with the permission can then delete or purge ${ownName(name)}, or lower its limits. The server logs this change.`}
+      run={async (_, { info }) => {
+        // An offline stream does not report its configuration, and accepts its name instead.
+        const config = info?.offline ? { name } : await currentConfig(`STREAM.INFO.${name}`);
+        await api(`STREAM.UPDATE.${name}`, withoutProtection(config));
+        return `${ownName(name)} is no longer protected.`;
+      }}
+    />
+  );
+}
+
 export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Element {
   const { name, subjects = [] } = info.config;
   const kind = kindOf(name);
   const first = subjects[0] ?? "";
   return (
     <div class="buttons">
-      <EditStreamButton name={name} />
+      <EditStreamButton shown={info.config} />
       <DefinitionButton stream={name} />
       {subjects.length === 0 ? null : (
         <ActionButton
@@ -80,12 +98,11 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
           </label>
         </ActionButton>
       )}
+      {hasProtection(info.config) ? <EndProtectionButton name={name} /> : null}
       <ActionButton
         title={`Delete ${kind.noun}`}
-        {...deleteStreamEffect(info)}
-        run={() =>
-          api(`STREAM.DELETE.${name}`).then(() => `Deleted the ${kind.noun} ${ownName(name)}.`)
-        }
+        {...deleteStreamEffect(info.config)}
+        run={(_, run) => api(`STREAM.DELETE.${name}`).then(() => deletedText(name, run.info))}
         onDone={() => {
           location.hash = kind === plainStream ? "#/streams" : "#/buckets";
         }}

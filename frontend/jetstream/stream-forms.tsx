@@ -1,11 +1,16 @@
 // Defines the forms that create and edit streams, key-value buckets and object stores.
 
 import type { JSX } from "preact";
+import type { StreamConfig } from "../api/responses.ts";
+import { messagesOf } from "../api/stored-messages.ts";
+import { untilFailure } from "../api/until-failure.ts";
 import { api, request } from "../session/session.ts";
+import { plural } from "../ui/format.tsx";
 import { linkTo } from "../ui/route.ts";
 import { type Config, type ConfigField, parseExact } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
-import { type StreamState, streamRemovals } from "./removals.ts";
+import { checkProtection, hasProtection } from "./protection.ts";
+import { removedBetween, type StreamState, streamWarning } from "./removals.ts";
 
 const unlimited = "unlimited";
 const maxKeyHistory = 64;
@@ -196,30 +201,43 @@ export async function currentConfig(operation: string): Promise<Config> {
   return (await request<{ readonly config: Config }>(subject, "", { parse: parseExact })).config;
 }
 
-export function EditStreamButton({ name }: { readonly name: string }): JSX.Element {
+export function EditStreamButton({ shown }: { readonly shown: StreamConfig }): JSX.Element {
+  const { name } = shown;
+  const caution = hasProtection(shown)
+    ? "The stream is protected, so its limits and replicas cannot be lowered, and its retention cannot change."
+    : "Those that would delete data or cannot be undone need another confirmation.";
   const kind = kindOf(name);
   const load = async (): Promise<Config> => {
     const config = await currentConfig(`STREAM.INFO.${name}`);
     // A bucket's duplicate window follows from its maximum age.
     return kind === plainStream ? config : { ...config, duplicate_window: undefined };
   };
+  // A user who may not read messages is told the upper bound.
+  const readSince = untilFailure((time: Date) => messagesOf(name, { since: time.toISOString() }));
+  const firstSince = async (time: Date) => (await readSince(time))?.[0]?.seq;
   return (
     <ConfigButton
       title={`Edit ${kind.noun}`}
-      description="Saves the settings that you change here. Those that would delete data need another confirmation."
-      removalsOf={async (current, next) =>
-        streamRemovals(
+      description={`Saves the settings that you change here. ${caution}`}
+      warningOf={async (current, next) => {
+        checkProtection(
           current,
           next,
-          (await api<{ state: StreamState }>(`STREAM.INFO.${name}`)).state,
-        )
-      }
+          kind.fields.map(({ key }) => key),
+        );
+        const { state } = await api<{ state: StreamState }>(`STREAM.INFO.${name}`);
+        const warning = await streamWarning([current, next], state, firstSince);
+        return warning && { ...warning, state };
+      }}
       fields={kind.fields}
       load={load}
-      save={async (config) => {
+      save={async (config, warning) => {
         checkHistory(kind, config);
-        await api(`STREAM.UPDATE.${name}`, config);
-        return `Updated the ${kind.noun} ${ownName(name)}.`;
+        const { state } = await api<{ state: StreamState }>(`STREAM.UPDATE.${name}`, config);
+        const removed = warning?.figures
+          ? ` That deleted ${plural(removedBetween(warning.state, state), "message")}.`
+          : "";
+        return `Updated the ${kind.noun} ${ownName(name)}.${removed}`;
       }}
     />
   );

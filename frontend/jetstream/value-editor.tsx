@@ -2,15 +2,17 @@
 // user's text if another client has changed the key meanwhile.
 
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { StreamConfig } from "../api/responses.ts";
 import { headerOf, messageAt, type StoredMessage } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { fromBase64 } from "../session/session.ts";
-import { failureText } from "../ui/action-dialog.tsx";
+import { ShownReader } from "../ui/action-button.tsx";
+import { failureText, unchanged } from "../ui/action-dialog.tsx";
 import { ErrorText } from "../ui/format.tsx";
 import { showOutcome } from "../ui/outcomes.tsx";
 import { textIn } from "../ui/payload.tsx";
+import { useRepeatGuard } from "../ui/repeated-input.ts";
 import { ConflictError, compareAndSet } from "./bucket-keys.ts";
 import { putEffect } from "./effects.ts";
 
@@ -70,11 +72,13 @@ export function ValueEditor(props: EditorProps): JSX.Element {
   useEffect(() => input.current?.focus(), [draft]);
   const [failure, setFailure] = useState<unknown>(null);
   const [isBusy, setBusy] = useState(false);
+  const readShown = useContext(ShownReader);
   const save = async (revision: number): Promise<void> => {
     setBusy(true);
     try {
       if (draft !== null && input.current !== null) {
         const value = draft.encode(input.current.value);
+        await readShown().catch(unchanged);
         const stored = await compareAndSet(original.subject, revision, value);
         showOutcome(edited, { state: "done", text: `Stored as revision ${stored}.` });
         onClose();
@@ -108,7 +112,7 @@ export function ValueEditor(props: EditorProps): JSX.Element {
         {description} {hasTtl ? "The new revision has no TTL." : ""}
       </p>
       <ErrorText text={failure === null ? error : failureText(failure)} />
-      <div class="buttons">
+      <div class="buttons" {...useRepeatGuard()}>
         <button
           type="button"
           class={canDestroy ? "destructive main" : "main"}

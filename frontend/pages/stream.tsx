@@ -15,6 +15,7 @@ import { durationText } from "../jetstream/durations.ts";
 import { historyOf, StreamSettings } from "../jetstream/effects.ts";
 import { hasSearch, Messages } from "../jetstream/messages.tsx";
 import { Objects } from "../jetstream/objects.tsx";
+import { hasProtection } from "../jetstream/protection.ts";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { Shown } from "../jetstream/shown-asset.tsx";
 import { StreamActions } from "../jetstream/stream-actions.tsx";
@@ -317,9 +318,10 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
   const isOwn = useSession()?.account === account;
   const [isOpen, setOpen] = useState(false);
   const noun = kindOf(name).noun.replace(/^./, (first) => first.toUpperCase());
+  const note = visible(account) + (hasProtection(value?.config ?? null) ? ", protected" : "");
   return (
     <>
-      <Panel title={`${noun} ${visible(ownName(name))}`} note={visible(account)}>
+      <Panel title={`${noun} ${visible(ownName(name))}`} note={note}>
         <ErrorText text={error || (value?.offline ?? "")} />
         {value === null && error === "" ? <p class="quiet">Loading…</p> : null}
         {value === null ? null : (

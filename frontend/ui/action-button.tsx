@@ -3,21 +3,19 @@
 
 import { type Context, createContext, type JSX } from "preact";
 import { useContext } from "preact/hooks";
-import { type Action, openDialog } from "./action-dialog.tsx";
+import type { Action, ReadShown } from "./action.ts";
+import { openDialog } from "./action-dialog.tsx";
 
-/**
- * Rejects if the stream or consumer that the page shows has been deleted or created again. Every
- * action inside the provider runs it first.
- */
-export const Precondition: Context<() => Promise<void>> = createContext(() => Promise.resolve());
+/** Every action inside the provider calls it first. */
+export const ShownReader: Context<ReadShown> = createContext<ReadShown>(async () => null);
 
 export function ActionButton(action: Action): JSX.Element {
-  const precondition = useContext(Precondition);
+  const readShown = useContext(ShownReader);
   return (
     <button
       type="button"
       class={action.isDestructive ? "destructive" : ""}
-      onClick={() => openDialog(action, precondition)}
+      onClick={() => openDialog(action, readShown)}
     >
       {action.title}…
     </button>

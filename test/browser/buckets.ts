@@ -12,8 +12,13 @@ import type { Workplace } from "./workplace.ts";
 const manyKeys = 100_000;
 const everyByte: Uint8Array = Uint8Array.from({ length: 256 }, (_, at) => at);
 
-export async function openKey(page: Page, bucket: string, key: string): Promise<Locator> {
-  await goTo(page, `#/stream/APP/KV_${bucket}`);
+export async function openKey(
+  page: Page,
+  bucket: string,
+  key: string,
+  account = "APP",
+): Promise<Locator> {
+  await goTo(page, `#/stream/${account}/KV_${bucket}`);
   const item = panelOf(page, "Keys").locator("li", { has: page.getByTitle(key, { exact: true }) });
   await item.locator("summary").click();
   return item;

@@ -7,7 +7,9 @@ import type { Browser } from "playwright-core";
 import { BrowserChecks } from "./browser-checks.ts";
 import { checkBuckets } from "./buckets.ts";
 import { checkCluster } from "./cluster.ts";
+import { checkConfirmations } from "./confirmations.ts";
 import { checkDefinitions } from "./definitions.ts";
+import { checkDependents } from "./dependents.ts";
 import { checkDialogs } from "./dialogs.ts";
 import { checkEmptyServer } from "./empty-server.ts";
 import { checkExports } from "./exports.ts";
@@ -74,11 +76,13 @@ const parts: Readonly<Record<string, Part>> = {
   "empty-server": portable(checkEmptyServer),
   services: simple(checkServices),
   "stream-page": simple(checkStreamPage),
-  dialogs: simple(checkDialogs),
+  dialogs: portable(checkDialogs),
+  confirmations: portable(checkConfirmations),
+  dependents: portable(checkDependents),
   definitions: simple(checkDefinitions),
   exports: simple(checkExports),
   buckets: simple(checkBuckets),
-  "second-client": simple(checkSecondClient),
+  "second-client": portable(checkSecondClient),
   outcomes: simple(checkOutcomes),
   interruptions: checkInterruptions,
   incident: checkIncident,

@@ -28,14 +28,15 @@ function ensureMatch(text: string, expected: RegExp): void {
   ensure(expected.test(text), `the dialog says "${text}"`);
 }
 
-async function checkKeys({ connection, page }: Workplace): Promise<void> {
+async function checkKeys(place: Workplace): Promise<void> {
+  const { account, connection, page, replicas } = place;
   for (const [history, put, deletion, left] of [
     [1, /permanently lost\. \[red\]$/, /permanently lost\. \[red\]$/, "DEL"],
     [2, /last 2 revisions.*deleted\.$/, /last 2 revisions.*\[red\]$/, "second,DEL"],
   ] as const) {
-    const bucket = await new Kvm(connection).create(`history${history}`, { history });
+    const bucket = await new Kvm(connection).create(`history${history}`, { history, replicas });
     await bucket.put("theme", "first");
-    await openKey(page, `history${history}`, "theme");
+    await openKey(page, `history${history}`, "theme", account);
     ensureMatch(await perform(page, "Put a key", { key: "theme", value: "second" }), put);
     ensureMatch(await perform(page, "Delete key"), deletion);
     const entries = await Array.fromAsync(await bucket.history({ key: "theme" }));
@@ -46,16 +47,17 @@ async function checkKeys({ connection, page }: Workplace): Promise<void> {
   await page.getByRole("heading", { name: "Key-value buckets" }).waitFor();
 }
 
-async function checkRetention({ connection, manager, page }: Workplace): Promise<void> {
+async function checkRetention(place: Workplace): Promise<void> {
+  const { account, connection, manager, page, replicas } = place;
   for (const [retention, expected, left] of [
     ["limits", /delivery state\. \[red\]$/, 1],
     ["workqueue", /delivery state\. \[red\]$/, 1],
     ["interest", /also deletes the messages/, 0],
   ] as const) {
-    await manager.streams.add({ name: retention, retention });
+    await manager.streams.add({ name: retention, retention, num_replicas: replicas });
     await manager.consumers.add(retention, { durable_name: "one", ack_policy: "explicit" });
     await jetstream(connection).publish(retention, "waiting");
-    await goTo(page, `#/stream/APP/${retention}/one`);
+    await goTo(page, `#/stream/${account}/${retention}/one`);
     ensureMatch(await perform(page, "Delete consumer"), expected);
     await waitUntil(
       `${left} messages in ${retention}`,
@@ -64,9 +66,15 @@ async function checkRetention({ connection, manager, page }: Workplace): Promise
   }
 }
 
-async function checkLimits({ manager, page }: Workplace): Promise<void> {
-  await manager.streams.add({ name: "LATEST", max_msgs_per_subject: 1, deny_purge: true });
-  await goTo(page, "#/stream/APP/LATEST");
+async function checkLimits(place: Workplace): Promise<void> {
+  const { account, manager, page, replicas } = place;
+  await manager.streams.add({
+    name: "LATEST",
+    max_msgs_per_subject: 1,
+    deny_purge: true,
+    num_replicas: replicas,
+  });
+  await goTo(page, `#/stream/${account}/LATEST`);
   ensureMatch(await perform(page, "Publish a message"), /permanently deleted\. \[red\]$/);
   await panelOf(page, "Messages").getByRole("button", { name: "1 new" }).click();
   await expand("LATEST")(page);

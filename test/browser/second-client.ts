@@ -25,10 +25,11 @@ function addDeadLetter(connection: NatsConnection, subject: string, original: st
   return jetstream(connection).publish(subject, "job", { headers: block });
 }
 
-async function checkStreamEdit({ connection, manager, page }: Workplace): Promise<void> {
+async function checkStreamEdit(place: Workplace): Promise<void> {
+  const { account, connection, manager, page, replicas } = place;
   const description = "two\nlines";
-  await manager.streams.add({ name: "EDITED", max_msgs: 10, description });
-  await goTo(page, "#/stream/APP/EDITED");
+  await manager.streams.add({ name: "EDITED", max_msgs: 10, description, num_replicas: replicas });
+  await goTo(page, `#/stream/${account}/EDITED`);
   let dialog = await openDialog(page, "Edit stream", { max_age: "1h" });
   await manager.streams.update("EDITED", { max_msgs: 1000 });
   await fill(connection, "EDITED", 500);
@@ -43,7 +44,7 @@ async function checkStreamEdit({ connection, manager, page }: Workplace): Promis
   await confirm(dialog, "Edit stream");
   await dialog.getByText("Maximum messages is now 2000, and you entered 100").waitFor();
   await confirm(dialog, "Edit stream anyway");
-  await dialog.getByText("permanently deletes the oldest 400 messages").waitFor();
+  await dialog.getByText("permanently deletes 400 messages").waitFor();
   ensure((await manager.streams.info("EDITED")).state.messages === 500, "it did not wait");
   await confirm(dialog, "Edit stream anyway");
   await dialog.waitFor({ state: "detached" });
@@ -51,11 +52,17 @@ async function checkStreamEdit({ connection, manager, page }: Workplace): Promis
   ensure(after.state.messages === 100 && after.config.max_age === 0, "the edit was not saved");
 }
 
-async function checkConsumerEdit({ connection, manager, page }: Workplace): Promise<void> {
-  await manager.streams.add({ name: "WANTED", subjects: ["wanted.*"], retention: "interest" });
+async function checkConsumerEdit(place: Workplace): Promise<void> {
+  const { account, connection, manager, page, replicas } = place;
+  await manager.streams.add({
+    name: "WANTED",
+    subjects: ["wanted.*"],
+    retention: "interest",
+    num_replicas: replicas,
+  });
   const config = { durable_name: "c", ack_policy: "explicit", filter_subject: "wanted.a" } as const;
   await manager.consumers.add("WANTED", config);
-  await goTo(page, "#/stream/APP/WANTED/c");
+  await goTo(page, `#/stream/${account}/WANTED/c`);
   let dialog = await openDialog(page, "Edit consumer", { description: "billing" });
   await manager.consumers.update("WANTED", "c", { filter_subject: "wanted.*" });
   await fill(connection, "wanted.b", 40);
@@ -65,7 +72,7 @@ async function checkConsumerEdit({ connection, manager, page }: Workplace): Prom
   ensure(saved.num_pending === 40 && saved.config.description === "billing", "the filter returned");
   dialog = await openDialog(page, "Edit consumer", { filter_subjects: "wanted.a" });
   await confirm(dialog, "Edit consumer");
-  await dialog.getByText("cannot tell how many").waitFor();
+  await dialog.getByText("That is up to 40 messages.").waitFor();
   await confirm(dialog, "Cancel");
   dialog = await openDialog(page, "Delete consumer");
   await manager.consumers.delete("WANTED", "c");
@@ -75,10 +82,11 @@ async function checkConsumerEdit({ connection, manager, page }: Workplace): Prom
   await confirm(dialog, "Cancel");
 }
 
-async function checkKeyAndObject({ connection, page }: Workplace): Promise<void> {
-  const bucket = await new Kvm(connection).create("raced");
+async function checkKeyAndObject(place: Workplace): Promise<void> {
+  const { account, connection, page, replicas } = place;
+  const bucket = await new Kvm(connection).create("raced", { replicas });
   await bucket.put("k", "old");
-  await openKey(page, "raced", "k");
+  await openKey(page, "raced", "k", account);
   let dialog = await openDialog(page, "Delete key");
   await bucket.put("k", "new");
   await page.getByText("revision 2").first().waitFor();
@@ -87,9 +95,9 @@ async function checkKeyAndObject({ connection, page }: Workplace): Promise<void>
   await confirm(dialog, "Cancel");
   ensure((await bucket.get("k"))?.string() === "new", "the new value is lost");
 
-  const store = await new Objm(connection).create("raced");
+  const store = await new Objm(connection).create("raced", { replicas });
   await store.putBlob({ name: "a" }, Buffer.from("old"));
-  await goTo(page, "#/stream/APP/OBJ_raced");
+  await goTo(page, `#/stream/${account}/OBJ_raced`);
   dialog = await openDialog(page, "Delete object");
   await store.putBlob({ name: "a" }, Buffer.from("new"));
   await confirm(dialog, "Delete object");
@@ -98,16 +106,17 @@ async function checkKeyAndObject({ connection, page }: Workplace): Promise<void>
   ensure(Buffer.from((await store.getBlob("a")) ?? []).toString() === "new", "the object is lost");
 }
 
-async function checkMessages({ connection, manager, page }: Workplace): Promise<void> {
-  await manager.streams.add({ name: "AGAIN" });
+async function checkMessages(place: Workplace): Promise<void> {
+  const { account, connection, manager, page, replicas } = place;
+  await manager.streams.add({ name: "AGAIN", num_replicas: replicas });
   await fill(connection, "AGAIN", 3);
-  await goTo(page, "#/stream/APP/AGAIN");
+  await goTo(page, `#/stream/${account}/AGAIN`);
   await expand(/^3 AGAIN/)(page);
   let dialog = await openDialog(page, "Delete message");
   await manager.streams.delete("AGAIN");
   await page.getByText("stream not found").waitFor();
   ensure((await page.getByRole("button", { name: "Purge…" }).count()) === 0, "its buttons stay");
-  await manager.streams.add({ name: "AGAIN" });
+  await manager.streams.add({ name: "AGAIN", num_replicas: replicas });
   await fill(connection, "AGAIN", 5);
   await confirm(dialog, "Delete message");
   await dialog.getByText("stream AGAIN has been deleted and created again").waitFor();
@@ -122,14 +131,15 @@ async function checkMessages({ connection, manager, page }: Workplace): Promise<
   await page.locator(".messages summary", { hasText: /^5 AGAIN/ }).waitFor({ state: "detached" });
 }
 
-async function checkDeadLetters({ connection, manager, page }: Workplace): Promise<void> {
-  await manager.streams.add({ name: "LETTERS", subjects: ["letters.*"] });
-  await manager.streams.add({ name: "ORIGIN" });
+async function checkDeadLetters(place: Workplace): Promise<void> {
+  const { account, connection, manager, page, replicas } = place;
+  await manager.streams.add({ name: "LETTERS", subjects: ["letters.*"], num_replicas: replicas });
+  await manager.streams.add({ name: "ORIGIN", num_replicas: replicas });
   const add = () => addDeadLetter(connection, "letters.dead", "ORIGIN");
   await fill(connection, "letters.plain", 1);
   await Promise.all([add(), add()]);
   await fill(connection, "letters.plain", 1);
-  await goTo(page, "#/stream/APP/LETTERS");
+  await goTo(page, `#/stream/${account}/LETTERS`);
   let dialog = await openDialog(page, "Discard all");
   await Promise.all([add(), add(), add()]);
   await page.getByLabel("Select dead letter 7").waitFor({ state: "attached" });
