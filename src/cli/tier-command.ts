@@ -14,9 +14,10 @@ import {
 } from "../client/api-request.ts";
 import type { Request } from "../client/client-connection.ts";
 import { JetStreamClient } from "../client/jetstream-client.ts";
+import { listTierCopies } from "../client/tier-copies.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { assetNameForm } from "../formats/asset-name.ts";
-import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
 import { type Login, logIn } from "./client-login.ts";
 import {
@@ -197,17 +198,11 @@ interface Listing {
 }
 
 async function listCopies(ask: Ask): Promise<Listing> {
-  const pages: (readonly JsonObject[])[] = [];
-  let page: Fields | null = null;
-  do {
-    page = await ask("STREAM.TIER.LIST", { after: page?.string("next", "") });
-    pages.push([...page.array("streams"), ...page.array("deleted_streams")].filter(isJsonObject));
-  } while (page.string("next", "") !== "");
-  const copies = pages.flat();
+  const { url, copies } = await listTierCopies(ask);
   const byName = groupedByName(
     copies.filter((copy) => !new Fields(copy).boolean("deleted", false)),
   );
-  return { url: printable(page.string("url", "")), copies, byName };
+  return { url: printable(url), copies, byName };
 }
 
 function groupedByName(copies: readonly JsonObject[]): ReadonlyMap<string, readonly Fields[]> {

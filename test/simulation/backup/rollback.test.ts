@@ -3,7 +3,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { keyValueConfig } from "../../../src/client/bucket-config.ts";
 import { numbers } from "../tier/tier-world.ts";
-import { BackupWorld } from "./backup-world.ts";
+import { BackupWorld, jsonIn } from "./backup-world.ts";
 
 setDefaultTimeout(60_000);
 
@@ -95,4 +95,25 @@ test("a rollback does not overwrite a changed key with a value at the size limit
       );
     expect(await world.failed(`rollback b --at ${time}`)).toContain("changed during the rollback");
     expect(await valuesOf(world)).toEqual({ a: "new" });
+  }));
+
+test("a rollback with --keys changes no other key", () =>
+  BackupWorld.play(1, 1, async (world) => {
+    await world.addStream("KV_b", keyValueConfig("b"));
+    await world.put("$KV.b.app.color", "good");
+    await world.put("$KV.b.user.name", "old");
+    const { time } = await world.create();
+    for (const key of ["app.color", "app.added", "user.name", "user.added"]) {
+      await world.put(`$KV.b.${key}`, "new");
+    }
+    expect((await world.run(`rollback b --at ${time} --keys >.a`)).text).toContain("--keys takes");
+    expect(jsonIn(await world.done(`rollback b --at ${time} --keys app.> --json`)).keys).toEqual([
+      { key: "app.added", action: "delete", error: null },
+      { key: "app.color", action: "put", error: null },
+    ]);
+    expect(await valuesOf(world)).toEqual({
+      "app.color": "good",
+      "user.name": "new",
+      "user.added": "new",
+    });
   }));
