@@ -2,6 +2,7 @@
 
 import { keyValueConfig, objectStoreConfig } from "../client/bucket-config.ts";
 import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
+import { protectedKey } from "../formats/stream-protection.ts";
 import type { SavedStream } from "./manifest.ts";
 
 export interface RestoreOptions {
@@ -56,7 +57,9 @@ export function restoredConfig(saved: SavedStream, options: RestoreOptions): Jso
     // Without subjects, the stream would capture the subject that equals its name.
     subjects: bucketOf(saved.name, copyName)?.["subjects"] ?? [`_RESTORED.${copyName}`],
     retention: "limits",
-    metadata: Object.fromEntries(metadata.filter(([key]) => !transitionKey.test(key))),
+    metadata: Object.fromEntries(
+      metadata.filter(([key]) => key !== protectedKey && !transitionKey.test(key)),
+    ),
   };
 }
 

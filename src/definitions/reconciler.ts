@@ -14,7 +14,9 @@ import { type Change, type Comparison, comparisonOf } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { subjectsDefinedIn } from "./differences.ts";
 import { execute } from "./executor.ts";
+import { protectLast } from "./late-protection.ts";
 import type { Outcome, Send } from "./outcome.ts";
+import type { PausingDeps } from "./paused-workers.ts";
 import { createdInSteps, planOf } from "./plan.ts";
 import { returnSubjects } from "./subject-moves.ts";
 
@@ -103,21 +105,26 @@ export class Reconciler {
    * Continues after a failure, except with the changes that depend on it. The changes must include
    * every missing consumer of their streams. `definitions` is the whole file.
    */
-  async perform(
+  perform(
     changes: readonly Change[],
     definitions: readonly Definition[],
     warn: (text: string) => void,
   ): Promise<readonly Outcome[]> {
     const send: Send = (operation, body) => this.#request(operation, body);
-    const outcomes = await execute(changes, planOf(changes, definitions, this.#createOnly), {
+    const deps: PausingDeps = {
       send,
       describe: (stream) => this.#describe(stream),
       pause: (millis) => this.#client.pause(millis),
       probe: (operation, body) => this.#probe(operation, body),
       warn,
       isOwnServer: this.#isOwnServer,
-    });
-    return returnSubjects(outcomes, send);
+    };
+    return protectLast(changes, send, async (parts) =>
+      returnSubjects(
+        await execute(parts, planOf(parts, definitions, this.#createOnly), deps),
+        send,
+      ),
+    );
   }
 
   /** A link that denies the subject reports no violation, so only a response shows permission. */

@@ -7,6 +7,7 @@ import { fieldsIn } from "../client/account-survey.ts";
 import { eachConcurrently } from "../client/concurrency.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
+import { isProtected, protectedKey } from "../formats/stream-protection.ts";
 import { type Consumer, canPause, consumersWithState, movingConsumers } from "./consumer-move.ts";
 import type { Sides } from "./copy-check.ts";
 import {
@@ -375,6 +376,10 @@ function stageErrors(
     [
       isTaken && hasDiverged(stream, copy),
       "it does not continue the closed stream at the target, whose messages would be lost: reopen or delete that stream",
+    ],
+    [
+      isTaken && isRetired(copy) && isProtected(ownMetadata(copy.config)),
+      `the closed stream that an earlier migration left at the target is protected: set its ${protectedKey} to an empty value`,
     ],
     [
       isTaken && !replaces,

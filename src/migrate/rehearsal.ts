@@ -6,6 +6,7 @@ import { fieldsIn } from "../client/account-survey.ts";
 import { type ApiReply, apiErrorCode } from "../client/api-request.ts";
 import { eachConcurrently } from "../client/concurrency.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
+import { protectedKey } from "../formats/stream-protection.ts";
 import { migrationCopyKey } from "../protocol/migration-copy.ts";
 import { type Consumer, pausedConfig } from "./consumer-move.ts";
 import { type Difference, settingDifference } from "./differences.ts";
@@ -163,7 +164,8 @@ class Rehearsal implements AsyncDisposable {
       ...config,
       ...trial,
       ...(growth < reserved(config) && reserved(config) > 0 && { max_bytes: Math.max(1, growth) }),
-      metadata: { ...ownMetadata(config), [migrationCopyKey]: "{}" },
+      // A protected trial could not be deleted.
+      metadata: { ...ownMetadata(config), [protectedKey]: undefined, [migrationCopyKey]: "{}" },
       sealed: false,
       mirror: undefined,
       mirror_direct: false,

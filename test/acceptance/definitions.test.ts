@@ -64,6 +64,53 @@ test("apply removes a guarantee that has an empty value in the file", async () =
   expect(values.join(" ")).not.toMatch(/linearizable|false|block|D/);
 });
 
+test("apply protects a stream after its other changes, and --force does not override that", async () => {
+  const metadata = { "midge.protected": "true" };
+  const file = (filter_subject: string, more: object = {}) => ({
+    streams: ["S", "T"].map((name) => ({
+      name,
+      subjects: [`${name}.*`],
+      consumers: [{ name: "c", filter_subject: `${name}.${filter_subject}` }],
+      ...(name === "T" && { retention: "interest" as const }),
+      ...more,
+    })),
+  });
+  await using server = await createServer({ definitions: file("*") });
+  await using client = await clientOf(server.url);
+  await Promise.all(["S.a", "S.b", "T.a", "T.b"].map(client.publish));
+  const wanted = file("a", { retention: "interest", metadata });
+  expect(await apply(server.url, wanted, "--force")).toEndWith("exit 0");
+  expect(await apply(server.url, wanted, "--dry-run")).toEndWith("exit 0");
+  for (const change of [file("b"), file("a", { max_msgs: 1 })]) {
+    expect(await apply(server.url, change, "--force")).toMatch(/midge\.protected.*exit 1$/s);
+  }
+  const lifted = file("a", { metadata: { "midge.protected": "" } });
+  expect(await apply(server.url, lifted)).toMatch(/ends the protection.*exit 1$/s);
+  await expect(client.streams.delete("T")).rejects.toThrow("midge.protected");
+  expect(await apply(server.url, lifted, "--force")).toEndWith("exit 0");
+  expect(await client.streams.delete("T")).toBe(true);
+});
+
+test("a new interest stream is created in steps although a rule demands its protection", async () => {
+  await using server = await createServer({
+    config: 'jetstream { required_guarantees: [{ streams: "*", guarantees: protection }] }',
+    jetStream: true,
+  });
+  await using client = await clientOf(server.url);
+  const metadata = { "midge.protected": "true" };
+  const stream = {
+    name: "S",
+    retention: "interest" as const,
+    metadata,
+    consumers: [{ name: "c" }],
+  };
+  expect(await apply(server.url, { streams: [stream] })).toEndWith("exit 0");
+  expect((await client.streams.info("S")).config).toMatchObject({
+    retention: "interest",
+    metadata,
+  });
+});
+
 test("a change to interest retention keeps the messages for a consumer of the same file", async () => {
   await using server = await createServer({ definitions: { streams: [{ name: "S" }] } });
   await using client = await clientOf(server.url);

@@ -154,6 +154,25 @@ test("the settings of Midge's extensions move too", async () => {
   expect(await consume(to, "S", "worker", "+++")).toEqual([2, 3]);
 });
 
+test("a protected stream moves, is protected when it opens, and is not replaced", async () => {
+  const metadata = { "midge.protected": "true" };
+  const unprotect = (side: Deployment): Promise<unknown> =>
+    side.session.require("STREAM.UPDATE.S", { name: "S", metadata: { "midge.protected": "" } });
+  await addStream(from, "S", { retention: "interest", max_msgs: 10, metadata });
+  await addConsumer(from, "S", "worker");
+  await publishMany(from, 3, () => "S.a");
+  for (const words of ["copy", "undo", "cutover"]) {
+    await requireMigrate(from, to, words);
+  }
+  expect((await to.session.require("STREAM.NAMES")).streams).toEqual(["S"]);
+  expect((await contentsOf(to.session)).S.config).toMatchObject({ max_msgs: 10, metadata });
+  expect(await migrate(to, from, "cutover --replace")).toContain("at the target is protected");
+  await unprotect(from);
+  await requireMigrate(to, from, "cutover --replace");
+  expect(await consume(from, "S", "worker", "+++")).toEqual([1, 2, 3]);
+  await Promise.all([from, to].map(unprotect));
+});
+
 test("the dry run explains what cannot move, and then nothing is changed", async () => {
   await addJobs();
   await addStream(from, "TAKEN");

@@ -7,6 +7,7 @@ import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { flag, integer, listOf, plainText, shape } from "../../formats/json-kinds.ts";
+import { protectedKey } from "../../formats/stream-protection.ts";
 import { apiErrors } from "../api-error.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { ArchiveCatalog, RestoreJob, StreamCopy } from "../tier/archive/archive-catalog.ts";
@@ -234,10 +235,13 @@ function beginRestore(
     return;
   }
   const stored = description.value.config;
+  const { [protectedKey]: _value, ...unprotected } = stored.metadata ?? {};
   const isClustered = Boolean(context.cluster);
   const config = {
     ...stored,
     name: call.token(3),
+    // A copy under another name must be easy to delete again.
+    metadata: call.token(3) === stored.name ? stored.metadata : unprotected,
     subjects: wanted.subjects.length > 0 ? wanted.subjects : stored.subjects,
     replicas: wanted.num_replicas || (isClustered ? stored.replicas : 1),
     placement: isClustered && !wanted.no_placement ? stored.placement : null,

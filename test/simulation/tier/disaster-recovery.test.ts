@@ -124,6 +124,17 @@ describe.each([1, 3])("with %i servers", (servers) => {
       expect(await drain(world, "R.C")).toEqual([3, 21]);
     }));
 
+  test("a protected stream is restored with its protection, and a renamed copy without it", () =>
+    play(servers, async (world) => {
+      await world.update({ metadata: { ...keepNothing, "midge.protected": "true" } });
+      await world.cluster.pause(3000);
+      await loseAll(world);
+      expect(await tier(world, "restore S")).toStartWith("0 ");
+      expect(await world.refusal("STREAM.DELETE.S", {})).toContain("midge.protected");
+      expect(await tier(world, "restore S --as R --subjects r --latest")).toStartWith("0 ");
+      expect(await world.refusal("STREAM.DELETE.R", {})).toBe("no error");
+    }));
+
   test("a restore under another name warns of the original's messages that are not uploaded", () =>
     play(servers, async (world) => {
       expect(await tier(world, "restore S --as Q --subjects q")).toMatch(/^0 (?!.*warning)/s);

@@ -206,6 +206,56 @@ test.each(["R1", "R3"])("a protected stream with a lost quorum can be deleted, w
   });
 });
 
+test.each(["standalone", "R1"])("an offline stream keeps the end of its protection: %s", (kind) => {
+  const run = new Deployment(kind);
+  const { cluster } = run;
+  return run.play(async () => {
+    await run.stream("CREATE", { retention: "interest", ...on });
+    await run.consumer("c", { durable_name: "c" });
+    await run.fill("S.a");
+    await cluster.pause(3000);
+    for (const at of cluster.alive) {
+      await cluster.stop(at);
+      const { disk } = cluster.machine(at);
+      for (const [path, { length }] of disk.files()) {
+        if (path.endsWith("/consumers/c/meta")) {
+          using file = disk.openFile(path, "update");
+          file.write(new Uint8Array(length).fill(1), 0, length, 0);
+        }
+      }
+      cluster.start(at);
+    }
+    await cluster.pause(8000);
+    expect(await run.api("STREAM.INFO.S")).toContain("stream is offline");
+    expect(await run.api("STREAM.DELETE.S")).toEqual(refused);
+    expect(await run.stream("UPDATE", { retention: "interest", max_msgs: 1, ...off })).not.toBe(
+      "ok",
+    );
+    expect(await run.stream("UPDATE", { retention: "interest", ...off })).toBe("ok");
+    expect(await run.api("CONSUMER.DELETE.S.c")).toBe("ok");
+    expect((await run.info()).config).toMatchObject(off);
+    await run.restart();
+    expect((await run.info()).config).toMatchObject(off);
+  });
+});
+
+test("a protected stream can be deleted while the disk is full", () => {
+  const run = new Deployment("standalone");
+  return run.play(async () => {
+    await run.stream("CREATE", on);
+    const { disk } = run.cluster.machine(0);
+    disk.capacity = disk.capacity - disk.space().free + 100_000;
+    for (let count = 0; count < 100 && (await run.send("S.a", "x".repeat(10_000))) === "ok";) {
+      count++;
+    }
+    expect(await run.send("S.a", "x".repeat(10_000))).not.toBe("ok");
+    expect([
+      await run.api("STREAM.UPDATE.S", { name: "S", ...off }),
+      await run.api("STREAM.DELETE.S"),
+    ]).toEqual(["ok", "ok"]);
+  });
+});
+
 test("the system account purges an account and its protected streams", () => {
   const run = new Deployment("R3");
   return run.play(async () => {
