@@ -1,6 +1,8 @@
 // Runs the JavaScript programs in examples/ and checks their output.
 
 import { describe, expect, test } from "bun:test";
+import { join } from "node:path";
+import { root } from "../architecture/source-files.ts";
 import { foundNode, node } from "../support/find-node.ts";
 import { assertWorkerOutput, runExample, withChatPage } from "./run-example.ts";
 
@@ -15,6 +17,13 @@ describe.skipIf(!foundNode)("the examples for Node.js", () => {
 
   test("the worker retries in order and leaves dead letters", async () => {
     assertWorkerOutput(await runExample(node, "worker/demo.mjs"));
+  });
+
+  test("an urgent job and another tenant's job overtake a flood", async () => {
+    expect(await runExample(node, "job-queue/demo.mjs")).toEqual([
+      "jobs.urgent.acme: done, after 0 of 5000 earlier jobs",
+      expect.stringMatching(/^jobs\.normal\.bob: done, after \d{1,2} of 5000 earlier jobs$/),
+    ]);
   });
 
   test("the inbox discards a duplicate and rejects a wrong signature", async () => {
@@ -39,6 +48,12 @@ describe.skipIf(!foundNode)("the examples for Node.js", () => {
       "# pass 2",
     );
   });
+});
+
+test("the manual shows the definitions of the job queue example", async () => {
+  const read = (path: string): Promise<string> => Bun.file(join(root, path)).text();
+  const definitions = (await read("examples/job-queue/definitions.conf")).replace(/^#.*\n/, "");
+  expect((await read("docs/job-queues.md")).replace(/^ {3}/gm, "")).toContain(definitions);
 });
 
 test("the chat example serves its bundled page and the WebSocket URL", async () => {

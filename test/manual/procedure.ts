@@ -79,7 +79,9 @@ export class Shell implements AsyncDisposable {
       mode: 0o755,
     });
     writeFileSync(join(this.directory, "output"), "");
-    symlinkSync(join(root, "node_modules"), join(this.directory, "node_modules"));
+    for (const name of ["node_modules", "examples"]) {
+      symlinkSync(join(root, name), join(this.directory, name));
+    }
     this.#bash = Bun.spawn(["bash"], {
       cwd: this.directory,
       // A clean environment and home directory hide the user's own `nats` contexts.

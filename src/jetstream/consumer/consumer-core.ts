@@ -13,6 +13,7 @@ import type { StreamName } from "../stream/stream-name.ts";
 import type { AckSubjectNames } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
+import { isolatedDeliveryOf } from "./config/retry-config.ts";
 import { ConsumerAdvisories } from "./consumer-advisories.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import { Cursor } from "./cursor.ts";
@@ -474,11 +475,12 @@ export class OwnedCore implements RemovalObserver {
     }
   }
 
-  /** Applies the configured ack wait and backoff. */
+  /** Applies the configured ack wait, backoff and isolation of last attempts. */
   setWaits(): void {
     const { ackWaitNanos, backoffNanos } = this.config;
     const waitMillis = this.awaitsAcks ? Number(ackWaitNanos) / nanosPerMilli : 0;
     const backoff = backoffNanos.map((nanos) => Number(nanos) / nanosPerMilli);
     this.ledger.redelivery.setWaits(waitMillis, backoff);
+    this.ledger.redelivery.isolate(isolatedDeliveryOf(this.config));
   }
 }

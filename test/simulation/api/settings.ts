@@ -175,7 +175,10 @@ export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Set
       oneOf("replay_policy", "instant", "original"),
       [{ priority_policy: "pinned_client", priority_groups: ["g"], priority_timeout: hourNanos }],
       [{ deliver_policy: "last_per_subject", filter_subject: "A.*", filter_subjects: [] }],
-      [{ deliver_subject: "unread", deliver_group: "g" }],
+      [
+        { deliver_subject: "unread", deliver_group: "g" },
+        { metadata: { "midge.retry.isolate": "true" } },
+      ],
       oneOf("metadata", fair, { ...fair, "midge.fair.max_in_flight": "2" }),
     ],
   };
@@ -210,6 +213,7 @@ export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Set
       { ...ordered, "midge.order.on_failure": "block" },
       { "midge.dead_letter.subject": "C.dead" },
       { "midge.allow_missed": "true" },
+      { "midge.retry.nak": "backoff" },
     ),
   ];
 }

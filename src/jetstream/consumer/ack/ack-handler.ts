@@ -8,6 +8,7 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import { type PassingMessage, replyOf } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
+import { delaysPlainNak } from "../config/retry-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { AckConfirmer, AckFailover } from "../failover-hooks.ts";
 import { formerFiltersOf } from "../work-queue/former-filters.ts";
@@ -361,8 +362,9 @@ export class AckHandler implements AckConfirmer {
   }
 
   /**
-   * Handles -NAK: redelivers the message immediately or after the requested delay. After the last
-   * delivery, it gives up on the message at once. Returns whether it may be confirmed.
+   * Handles -NAK: redelivers the message immediately, after the requested delay or, with
+   * `midge.retry.nak`, after its backoff. After the last delivery, it gives up on the message at
+   * once. Returns whether it may be confirmed.
    */
   #nak(): boolean {
     const core = this.#core;
@@ -391,8 +393,10 @@ export class AckHandler implements AckConfirmer {
       // The retry that this late -NAK asks for is in progress, and may still succeed.
       return true;
     }
-    if (delay === null || isLast) {
+    if (isLast || (delay === null && !delaysPlainNak(core.config))) {
       core.redeliver(index);
+    } else if (delay === null) {
+      ledger.waitFrom(index, core.now);
     } else {
       const wait = ledger.redelivery.waitAfter(ledger.pending.deliveries(index));
       ledger.waitFrom(index, core.now + delay - wait);

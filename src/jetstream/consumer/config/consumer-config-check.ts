@@ -25,6 +25,7 @@ import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
 import { consumerConfigJson } from "./consumer-config-json.ts";
 import { type ConsumerLimits, flowControlHeartbeatNanos } from "./consumer-defaults.ts";
 import { checkKeyOrder, checkKeyOrderUpdate } from "./key-order-config.ts";
+import { checkRetries } from "./retry-config.ts";
 
 const minHeartbeatNanos = 100n * bigNanosPerMilli;
 const slowestFlowControlHeartbeatNanos = 60n * bigNanosPerSecond;
@@ -71,6 +72,7 @@ export function checkConsumerConfig(
       checkMetadata(config) ??
       checkKeyOrder(config) ??
       checkSettings(config) ??
+      checkRetries(config) ??
       checkPriority(config) ??
       checkPlacement(stream)
     );
