@@ -24,6 +24,8 @@ export const archiveEntryNames = {
   live: "midge/live",
   /** The last entry of the trailer. */
   capture: "midge/capture.json",
+  /** The trailer of a standard backup: the positions in the sources after its last message. */
+  origins: "midge/origins.json",
 } as const;
 
 export interface AnchorMessage {

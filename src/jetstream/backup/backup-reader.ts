@@ -17,7 +17,12 @@ import {
 } from "../../formats/json-kinds.ts";
 import { S2Error, S2StreamReader } from "../../formats/s2-stream.ts";
 import type { S2Codec } from "../../ports/compression.ts";
-import { backedUpOriginsKind, restoredOrigins } from "../stream/source/carried-positions.ts";
+import { archiveEntryNames } from "../../protocol/snapshot-extension.ts";
+import {
+  type BackedUpOrigins,
+  backedUpOriginsKind,
+  restoredOrigins,
+} from "../stream/source/carried-positions.ts";
 import { encodeOrigins } from "../stream/source/origin-journal.ts";
 import { BackupError } from "./backup-error.ts";
 import { type ConsumerRecord, readConsumerRecord } from "./consumer-record.ts";
@@ -123,6 +128,8 @@ const stateKind = shape("server.StreamState", {
   midge_origins: maybe(backedUpOriginsKind),
 });
 
+const trailerKind = shape("BackupTrailer", { last_seq: sequence, origins: backedUpOriginsKind });
+
 /**
  * Releases before 1.10 set `midge_passed_acked` for a work queue, to state that the jobs which its
  * consumers have passed were acknowledged. That cannot hold for a consumer with another start, or
@@ -172,9 +179,8 @@ class ArchiveBackup implements FormatReader {
 
   #take(entry: ArchiveEntry): void {
     if (this.#hasEnded) {
-      return;
-    }
-    if (this.#consumersLeft === null) {
+      this.#takeTrailer(entry);
+    } else if (this.#consumersLeft === null) {
       this.#takeState(entry);
     } else if (this.#consumersLeft > 0) {
       this.#takeConsumer(entry);
@@ -200,13 +206,30 @@ class ArchiveBackup implements FormatReader {
     this.#lastSequence = state.value.last_seq;
     this.#passedAreAcked = state.value.midge_passed_acked;
     this.lastMicros = Number((state.value.last_ts ?? 0n) / bigNanosPerMicro);
-    const carried = state.value.midge_origins;
-    this.hasPositions = carried !== null;
-    const origins = carried && restoredOrigins(carried, this.#restore.config, this.#lastSequence);
+    if (state.value.midge_origins !== null) {
+      this.#takePositions(state.value.midge_origins);
+    }
+    this.#restore.store.skipTo(state.value.first_seq);
+  }
+
+  /** Ignores any other entry after the end. */
+  #takeTrailer({ name, content }: ArchiveEntry): void {
+    if (utf8Text(name) === archiveEntryNames.origins) {
+      const trailer = decodeText(utf8Text(content), trailerKind);
+      if (!trailer.ok) {
+        throw new BackupError(`error in ${archiveEntryNames.origins}: ${trailer.refusal}`);
+      }
+      this.#lastSequence = Math.max(this.#lastSequence, trailer.value.last_seq);
+      this.#takePositions(trailer.value.origins);
+    }
+  }
+
+  #takePositions(carried: BackedUpOrigins): void {
+    this.hasPositions = true;
+    const origins = restoredOrigins(carried, this.#restore.config, this.#lastSequence);
     if (origins !== null) {
       this.#restore.origins = encodeOrigins(origins);
     }
-    this.#restore.store.skipTo(state.value.first_seq);
   }
 
   #takeConsumer(entry: ArchiveEntry): void {

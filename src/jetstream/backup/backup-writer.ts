@@ -2,6 +2,7 @@
 // and an end entry. An incremental backup has only the newer messages, and ends with a trailer.
 
 import { ByteQueue } from "../../base/byte-queue.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import {
   type ArchiveHead,
@@ -27,7 +28,7 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import { BackupError } from "./backup-error.ts";
 import { BackupRounds } from "./backup-rounds.ts";
 import { BackupTrailer, type IncrementRequest } from "./backup-trailer.ts";
-import { consumerRecordJson } from "./consumer-record.ts";
+import { consumerRecordParts } from "./consumer-record.ts";
 
 interface BackedUpStream {
   readonly access: StreamAccess;
@@ -40,6 +41,8 @@ const ending: ArchiveHead = { timeNanos: 0n, sequence: 0, headerLength: 0, bodyL
 /** Bounds one step, because any number of similar messages may compress into one chunk. */
 const maxPreparedRecords = 2048;
 const maxPreparedTrailerEntries = 4;
+/** The parts of a consumer's record are compressed in steps of about this size. */
+const maxConsumerStepBytes: number = 256 * 1024;
 
 export class BackupWriter {
   readonly #stream: BackedUpStream;
@@ -55,6 +58,10 @@ export class BackupWriter {
   readonly #head: VarintWriter = new VarintWriter();
   readonly #view: MessageView = new MessageView("ahead");
   readonly #consumers: SavableConsumer[];
+  /** Set while the record of a large consumer is being written. */
+  #consumerSteps: Gradual<void> | null = null;
+  /** The trailer of a standard backup, if its positions are later than those of `state.json`. */
+  #laterOrigins: object | null = null;
   #next: number;
   #hasAllMessages: boolean;
   #hasEnded = false;
@@ -102,7 +109,9 @@ export class BackupWriter {
         return false;
       }
       this.#makeMore();
-      if (this.#trailerEntries !== null && !this.#hasEnded) {
+      if (this.#consumerSteps !== null) {
+        left = 1;
+      } else if (this.#trailerEntries !== null && !this.#hasEnded) {
         left = Math.min(left, maxPreparedTrailerEntries);
       }
     }
@@ -127,9 +136,10 @@ export class BackupWriter {
 
   #makeMore(): void {
     this.#trailer?.readAnchor();
-    const consumer = this.#consumers.shift();
-    if (consumer !== undefined) {
-      this.#writeConsumer(consumer);
+    const consumer = this.#consumerSteps === null ? this.#consumers.shift() : undefined;
+    const steps = consumer === undefined ? this.#consumerSteps : this.#writeConsumer(consumer);
+    if (steps !== null) {
+      this.#consumerSteps = steps.next().done === true ? null : steps;
     } else if (this.#hasAllMessages) {
       this.#writeEnd();
     } else if (!this.#writeMessage()) {
@@ -158,6 +168,10 @@ export class BackupWriter {
     } else if (!rounds.isStalled) {
       this.#next = rounds.lastSequence + 1;
       this.#beginRound();
+      // A sourced message that is replaced before it is read leaves no header to restore its
+      // position from.
+      const origins = isStandard ? this.#stream.access.origins?.backedUp(true) : undefined;
+      this.#laterOrigins = origins ? { last_seq: rounds.lastSequence, origins } : null;
     } else if (isStandard) {
       throw new BackupError("messages are replaced faster than the backup can be transferred");
     } else {
@@ -169,7 +183,8 @@ export class BackupWriter {
     if (this.#trailerEntries === null) {
       this.#trailer?.requireDurable();
       this.#out.write(archiveHead(noName, ending));
-      this.#trailerEntries = this.#trailer?.entries(this.#rounds.isExact) ?? [].values();
+      this.#trailerEntries =
+        this.#trailer?.entries(this.#rounds.isExact) ?? this.#standardTrailer();
     }
     const entry = this.#trailerEntries.next();
     if (entry.done === true) {
@@ -180,7 +195,15 @@ export class BackupWriter {
     }
   }
 
-  #writeConsumer(consumer: SavableConsumer): void {
+  /** nats-server and the `nats` tool ignore what follows the end entry. */
+  *#standardTrailer(): Generator<readonly [string, Uint8Array]> {
+    if (this.#laterOrigins !== null) {
+      yield [archiveEntryNames.origins, utf8Bytes(goJson(this.#laterOrigins))];
+    }
+  }
+
+  /** The first step copies the consumer's state, and the others encode and compress that copy. */
+  *#writeConsumer(consumer: SavableConsumer): Gradual<void> {
     const { name } = consumer;
     const stream = this.#stream.access.config;
     const config = withStreamReplicas(consumer.config, stream);
@@ -189,16 +212,28 @@ export class BackupWriter {
     const named = config.name === "" ? { ...config, name } : config;
     // A job may be backed up between its acknowledgement and its removal.
     const isOfQueue = stream.retention === "workqueue";
-    this.#writeText(
-      archiveEntryNames.consumerPrefix + name,
-      consumerRecordJson({ config: named, state }, isOfQueue),
-    );
+    const parts = yield* consumerRecordParts({ config: named, state }, isOfQueue);
+    const length = parts.reduce((sum, part) => sum + part.length, 0);
+    this.#writeHead(archiveEntryNames.consumerPrefix + name, length);
+    let stepBytes = 0;
+    for (const part of parts) {
+      if (stepBytes >= maxConsumerStepBytes) {
+        stepBytes = 0;
+        yield;
+      }
+      this.#out.write(part);
+      stepBytes += part.length;
+    }
   }
 
   #writeText(name: string, content: Uint8Array): void {
-    const head = { ...ending, timeNanos: this.#nowNanos, bodyLength: content.length };
-    this.#out.write(archiveHead(utf8Bytes(name), head));
+    this.#writeHead(name, content.length);
     this.#out.write(content);
+  }
+
+  #writeHead(name: string, bodyLength: number): void {
+    const head = { ...ending, timeNanos: this.#nowNanos, bodyLength };
+    this.#out.write(archiveHead(utf8Bytes(name), head));
   }
 
   /**

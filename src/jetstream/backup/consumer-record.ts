@@ -1,12 +1,13 @@
 // Converts a consumer's configuration and state to and from their backup formats: JSON in version 2
 // archives, and nats-server's own files in version 1 backups.
 
-import { utf8Text } from "../../base/bytes.ts";
+import { concatBytes, utf8Text } from "../../base/bytes.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
-import { exactInteger, parseJsonText } from "../../formats/exact-json.ts";
-import { atMostInt64, goJson, omitEmpty } from "../../formats/go-json.ts";
+import { parseJsonText } from "../../formats/exact-json.ts";
+import { atMostInt64, goJson } from "../../formats/go-json.ts";
 import {
   bits64,
   decodeText,
@@ -27,6 +28,8 @@ import type { FieldReader } from "./field-reader.ts";
 const stateMagic = 22;
 /** The most backlogged messages that a backup lists as pending for nats-server. */
 const maxBackloggedAsPending = 10_000;
+/** One step encodes this many pending or redelivered messages, in about a millisecond. */
+const maxMembersPerStep = 4096;
 
 export interface ConsumerRecord {
   readonly config: ConsumerConfig;
@@ -39,22 +42,32 @@ export interface ConsumerRecord {
  * which only the consumer of a work queue has, and `midge_initial_up_to`, which a
  * `last_per_subject` consumer has until it has delivered its initial messages.
  */
-export function consumerRecordJson(
+export function* consumerRecordParts(
   { config, state }: ConsumerRecord,
-  isOfQueue = false,
-): Uint8Array {
-  const record = {
+  isOfQueue: boolean,
+): Gradual<readonly Uint8Array[]> {
+  // The set belongs to the consumer, so it is read before the first pause.
+  const { backlogged } = state;
+  const heldBack = backlogged?.size ? backlogged.dump().toBase64() : undefined;
+  const standard = withoutBacklogged(state);
+  const others = goJson({
     config: consumerConfigJson(config),
-    state: stateJson(withoutBacklogged(state)),
     midge_tracked_from: isOfQueue ? state.trackedFrom : undefined,
     midge_initial_up_to: state.resume,
-  };
-  const { backlogged } = state;
-  if (backlogged === undefined || backlogged.size === 0) {
-    return utf8Bytes(goJson(record));
+    midge_held_back: heldBack,
+  });
+  const parts = [utf8Bytes(others.slice(0, -1))];
+  yield* writeState(parts, "state", standard);
+  if (heldBack !== undefined) {
+    yield* writeState(parts, "midge_state", state);
   }
-  const exact = { midge_state: stateJson(state), midge_held_back: backlogged.dump().toBase64() };
-  return utf8Bytes(goJson({ ...record, ...exact }));
+  parts.push(utf8Bytes("}"));
+  return parts;
+}
+
+/** Encodes the record in one step, so the caller must limit its lists. */
+export function consumerRecordJson(record: ConsumerRecord, isOfQueue = false): Uint8Array {
+  return concatBytes(atOnce(consumerRecordParts(record, isOfQueue)));
 }
 
 /**
@@ -80,20 +93,41 @@ function withoutBacklogged(state: ConsumerBackup): ConsumerBackup {
   return { ...state, pending };
 }
 
-function stateJson(state: ConsumerBackup): object {
-  const pending = state.pending.map(({ sequence: at, consumerSequence, timeMillis }) => [
-    String(at),
-    {
-      Sequence: consumerSequence,
-      Timestamp: exactInteger(atMostInt64(BigInt(timeMillis) * bigNanosPerMilli)),
-    },
-  ]);
-  return {
+/** Appends a member to an object that already has one. */
+function* writeState(parts: Uint8Array[], key: string, state: ConsumerBackup): Gradual<void> {
+  const positions = goJson({
     delivered: pairJson(state.deliveredConsumer, state.deliveredStream),
     ack_floor: pairJson(state.floorConsumer, state.floorStream),
-    pending: omitEmpty(Object.fromEntries(pending)),
-    redelivered: omitEmpty(Object.fromEntries(state.redelivered)),
-  };
+  });
+  parts.push(utf8Bytes(`,"${key}":${positions.slice(0, -1)}`));
+  yield* writeBySequence(parts, "pending", state.pending, (pending) => {
+    const nanos = atMostInt64(BigInt(pending.timeMillis) * bigNanosPerMilli);
+    return `"${pending.sequence}":{"Sequence":${pending.consumerSequence},"Timestamp":${nanos}}`;
+  });
+  yield* writeBySequence(parts, "redelivered", state.redelivered, ([at, n]) => `"${at}":${n}`);
+  parts.push(utf8Bytes("}"));
+}
+
+/** Omits an empty object, as nats-server does. */
+function* writeBySequence<Item>(
+  parts: Uint8Array[],
+  key: string,
+  items: Iterable<Item>,
+  memberOf: (item: Item) => string,
+): Gradual<void> {
+  let text = "";
+  let count = 0;
+  for (const item of items) {
+    text += `${count === 0 ? `,"${key}":{` : ","}${memberOf(item)}`;
+    if (++count % maxMembersPerStep === 0) {
+      parts.push(utf8Bytes(text));
+      text = "";
+      yield;
+    }
+  }
+  if (count > 0) {
+    parts.push(utf8Bytes(`${text}}`));
+  }
 }
 
 function pairJson(consumer: number, stream: number): object {

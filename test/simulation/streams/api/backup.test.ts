@@ -443,3 +443,36 @@ test("a restored bucket does not source again what it received during its backup
     expect(await restoredState(cluster, backup)).toMatchObject({ messages: 40, last_seq: 42 });
   });
 }, 60_000);
+
+test.each([1, 3])(
+  "a restored bucket keeps a value that replaced a sourced one during its backup (R%d)",
+  async (replicas) => {
+    const cluster = replicas === 1 ? StreamCluster.standalone(6) : new StreamCluster(6);
+    await cluster.play(async () => {
+      await cluster.ask(0, "$JS.API.STREAM.CREATE.O", { name: "O", subjects: ["o.*"] }, success);
+      const sources = [{ name: "O", subject_transforms: [{ src: "o.*", dest: "s.$1" }] }];
+      const config = { sources, max_msgs_per_subject: 1, num_replicas: replicas };
+      const put = await filledStream(cluster, config);
+      const putInOrigin = async (key: string, value: string): Promise<void> => {
+        await cluster.ask(0, `o.${key}`, value, success);
+        await cluster.pause(2000);
+      };
+      await putInOrigin("first", "1");
+      const changes = [
+        async (): Promise<void> => {
+          await putInOrigin("price", "100");
+          await cluster.ask(0, "s.price", "80", success);
+          await put(39);
+        },
+      ];
+      const backup = await backUpWhile(cluster, async () => changes.shift()?.());
+      await putInOrigin("later", "1");
+      expect(await restoredState(cluster, backup)).toMatchObject({ messages: 43, last_seq: 45 });
+      const request = { last_by_subj: "s.price" };
+      expect(await cluster.ask(0, "$JS.API.STREAM.MSG.GET.S", request, success)).toContain(
+        btoa("80"),
+      );
+    });
+  },
+  60_000,
+);

@@ -196,6 +196,33 @@ describe("a backup", () => {
     expect(tagged).toBeGreaterThan(5);
   });
 
+  test("encodes a consumer with many pending messages in short steps", () => {
+    const pending = Array.from({ length: 6 * 4096 }, (_, at) => ({
+      sequence: at + 13,
+      consumerSequence: at + 6,
+      timeMillis: 1_700_000_000_000 + at,
+    }));
+    const redelivered = new Map(pending.slice(0, 5000).map(({ sequence }) => [sequence, 2]));
+    const large = { ...state, deliveredStream: 30_000, pending, redelivered };
+    let reads = 0;
+    const counted = pending.map((one) => ({
+      ...one,
+      get timeMillis(): number {
+        reads++;
+        return one.timeMillis;
+      },
+    }));
+    const stream = streamOf(emptyStore(), ["C", "D"], plainConfig, { ...large, pending: counted });
+    const writer = new BackupWriter(stream, {}, true, 5n, s2);
+    for (let isReady = false; !isReady; reads = 0) {
+      isReady = writer.prepare(2 ** 30);
+      expect(reads).toBeLessThanOrEqual(4096);
+    }
+    const restored = new Restored();
+    read(restored, writer.take(2 ** 30), 65_536);
+    expect(restored.consumers.map((consumer) => consumer.state)).toEqual([large, large]);
+  });
+
   test.each([
     ["nats-server keeps", "limits", [6, 8, 10, 12, 16, 18, 20]],
     ["this server does not keep", "workqueue", [18]],
