@@ -106,7 +106,7 @@ const table = {
     account: "asset",
     alert: "MidgeOtherFinding",
     meaning:
-      "A mirror or source that has failed, has been silent for 30 seconds, or has not reduced its lag for a minute. Also one that may have repeated messages, and a mirror whose sequences differ from its origin's.",
+      "A mirror or source that has failed, has been silent for 30 seconds, or has not reduced its lag for a minute. Also one that may have repeated messages, and a mirror that has undone messages or other sequences than its origin.",
   },
   metadata_ignored: {
     account: "asset",
