@@ -210,7 +210,6 @@ class BucketRollback {
     for (const page of this.#savedPages()) {
       yield page.flatMap((message) => {
         const row = this.#rowOf(message);
-        this.#bytes += message.content.length;
         if (row === null || keys.get(row, "earlier") !== message.sequence) {
           return [];
         }
@@ -257,6 +256,7 @@ class BucketRollback {
       error = failure?.description ?? null;
     }
     this.#keys.set(row, "state", keyState.done);
+    this.#bytes += subject.length + (value?.payload.length ?? 0);
     const key = isKey ? subject.slice(this.#prefix.length) : subject;
     this.#request.onKey({ key, action: value === null ? "delete" : "put", error });
     return true;
