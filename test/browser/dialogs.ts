@@ -6,7 +6,7 @@ import { Kvm } from "@nats-io/kv";
 import type { Page } from "playwright-core";
 import { waitUntil } from "../support/wait-until.ts";
 import { expand } from "./actions.ts";
-import { confirm, ensure, goTo, openDialog, panelOf } from "./browser-checks.ts";
+import { confirm, ensure, goTo, openDialog } from "./browser-checks.ts";
 import { openKey } from "./buckets.ts";
 import type { Workplace } from "./workplace.ts";
 
@@ -38,6 +38,7 @@ async function checkKeys(place: Workplace): Promise<void> {
     await bucket.put("theme", "first");
     await openKey(page, `history${history}`, "theme", account);
     ensureMatch(await perform(page, "Put a key", { key: "theme", value: "second" }), put);
+    await page.locator("summary", { hasText: "revision 2" }).waitFor();
     ensureMatch(await perform(page, "Delete key"), deletion);
     const entries = await Array.fromAsync(await bucket.history({ key: "theme" }));
     const found = entries.map((entry) => entry.string() || entry.operation).join();
@@ -76,7 +77,6 @@ async function checkLimits(place: Workplace): Promise<void> {
   });
   await goTo(page, `#/stream/${account}/LATEST`);
   ensureMatch(await perform(page, "Publish a message"), /permanently deleted\. \[red\]$/);
-  await panelOf(page, "Messages").getByRole("button", { name: "1 new" }).click();
   await expand("LATEST")(page);
   ensureMatch(await perform(page, "Republish"), /may include the original\. \[red\]$/);
   const { state } = await manager.streams.info("LATEST");
