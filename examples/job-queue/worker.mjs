@@ -14,7 +14,8 @@ async function handle(job) {
 }
 
 async function runSlot() {
-  const messages = await consumer.consume({ max_messages: 1 });
+  // A larger buffer would make other tenants wait for the prefetched jobs of a flood.
+  const messages = await consumer.consume({ max_messages: 2 });
   void stopping.then(() => messages.stop());
   for await (const message of messages) {
     console.log(`${message.subject}: ${await attempt(message)}`);
