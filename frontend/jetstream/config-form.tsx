@@ -57,8 +57,8 @@ function Input({
         ) : (
           <select {...attributes}>
             {(text === "" || kind.includes(text) ? kind : [...kind, text]).map((option) => (
-              <option key={option} selected={option === text}>
-                {option}
+              <option key={option} value={option} selected={option === text}>
+                {option || hint}
               </option>
             ))}
           </select>

@@ -22,9 +22,11 @@ import {
 } from "./effects.ts";
 import { consumerRefusal } from "./protection.ts";
 import { isNarrowed } from "./removals.ts";
-import { currentConfig, requireNew } from "./stream-forms.tsx";
+import { currentConfig, requireNew, saveConfig } from "./stream-forms.tsx";
 
 const minuteMillis = 60_000;
+/** Ten years. */
+const maxPauseMinutes = 5_256_000;
 const nameField: ConfigField = {
   key: "durable_name",
   label: "Name",
@@ -54,6 +56,13 @@ const fields: readonly ConfigField[] = [
   },
   { key: "ack_wait", label: "Ack wait", kind: "duration", hint: "30s", errors: /ack wait/ },
   {
+    key: "backoff",
+    label: "Backoff",
+    kind: "durations",
+    hint: "none, or 5s, 1m, 10m",
+    errors: /backoff/,
+  },
+  {
     key: "max_deliver",
     label: "Maximum deliveries",
     kind: "number",
@@ -70,14 +79,14 @@ const fields: readonly ConfigField[] = [
   {
     key: "deliver_subject",
     label: "Deliver subject",
-    kind: "text",
+    kind: "subject",
     hint: "none: a pull consumer",
     errors: /deliver subject|(?:pull|push) based/,
   },
   {
     key: "midge.dead_letter.subject",
     label: "Dead letter subject",
-    kind: "text",
+    kind: "subject",
     hint: "none",
     errors: /dead.letter/,
   },
@@ -87,6 +96,34 @@ const fields: readonly ConfigField[] = [
     kind: "text",
     hint: "subject, tokens:2 or header:Name",
     errors: /midge\.order|key order/,
+  },
+  {
+    key: "midge.fair.key",
+    label: "Share fairly by key",
+    kind: "text",
+    hint: "subject, tokens:2 or header:Name",
+    errors: /midge\.fair\.key/,
+  },
+  {
+    key: "midge.fair.max_in_flight",
+    label: "Maximum in flight per fair key",
+    kind: "number",
+    hint: "unlimited",
+    errors: /midge\.fair\.max_in_flight/,
+  },
+  {
+    key: "midge.retry.isolate",
+    label: "Deliver a last attempt alone",
+    kind: ["", "true"],
+    hint: "false",
+    errors: /midge\.retry\.isolate/,
+  },
+  {
+    key: "midge.retry.nak",
+    label: "Retry after a plain NAK",
+    kind: ["", "backoff"],
+    hint: "immediate",
+    errors: /midge\.retry\.nak/,
   },
 ];
 
@@ -98,12 +135,35 @@ export function filtersOf(config: Config): readonly string[] {
  * A single filter goes into the request's subject, as client libraries send it, because permissions
  * may depend on it.
  */
-function save(stream: string, name: string, form: Config, action: string): Promise<Backlog> {
+function save(
+  stream: string,
+  name: string,
+  form: Config,
+  action: string,
+): Promise<Backlog & { readonly adjusted: string }> {
   const [filter, ...more] = filtersOf(form);
   const isSingle = filter !== undefined && more.length === 0;
   const config = isSingle ? { ...form, filter_subjects: undefined, filter_subject: filter } : form;
-  const suffix = isSingle && !filter.split(".").includes("") ? `.${filter}` : "";
-  return api(`CONSUMER.CREATE.${stream}.${name}${suffix}`, { stream_name: stream, config, action });
+  const operation = `CONSUMER.CREATE.${stream}.${name}${isSingle ? `.${filter}` : ""}`;
+  return saveConfig<Backlog>(operation, fields, config, { stream_name: stream, config, action });
+}
+
+/** Rejects an edit of the ack wait that the server would ignore. */
+function checkAckWait(current: Config, next: Config): void {
+  const [first] = [next["backoff"] ?? []].flat();
+  const [before, wanted, actual] = [current["ack_wait"], next["ack_wait"], first].map((one) =>
+    JSON.stringify(one),
+  );
+  if (
+    first !== undefined &&
+    wanted !== before &&
+    (wanted === undefined ? before === actual : wanted !== actual)
+  ) {
+    throw new FieldError(
+      "ack_wait",
+      "The first delay of backoff is the ack wait. Change it there.",
+    );
+  }
 }
 
 export function CreateConsumerButton({ stream }: { readonly stream: string }): JSX.Element {
@@ -116,8 +176,8 @@ export function CreateConsumerButton({ stream }: { readonly stream: string }): J
       save={async (config) => {
         const name = String(config[nameField.key]);
         await requireNew("consumer", `CONSUMER.INFO.${stream}.${name}`);
-        await save(stream, name, config, "create");
-        return `Created the consumer ${name}.`;
+        const { adjusted } = await save(stream, name, config, "create");
+        return `Created the consumer ${name}.${adjusted}`;
       }}
     />
   );
@@ -138,6 +198,7 @@ function EditConsumerButton(props: {
       title="Edit consumer"
       description={`Saves the settings of ${name} that you change here. Its delivery state is kept.`}
       warningOf={async (current, next, info) => {
+        checkAckWait(current, next);
         const isInterest = info?.config.retention === "interest";
         if (!(isInterest && isNarrowed(filtersOf(current), filtersOf(next)))) {
           return null;
@@ -157,9 +218,10 @@ function EditConsumerButton(props: {
       fields={fields}
       load={load}
       save={async (config, warning) => {
-        const after = unfinishedOf(await save(stream, name, config, "update"));
+        const saved = await save(stream, name, config, "update");
+        const after = unfinishedOf(saved);
         const change = warning === null ? "" : backlogChange(warning.losses.message, after);
-        return `Updated the consumer ${name}.${change}`;
+        return `Updated the consumer ${name}.${change}${saved.adjusted}`;
       }}
     />
   );
@@ -174,8 +236,18 @@ export function ConsumerActions(props: {
   const { name, paused = false } = props.consumer;
   const settings = useContext(StreamSettings);
   const pause = async (until?: number): Promise<string> => {
-    await api(`CONSUMER.PAUSE.${stream}.${name}`, { pause_until: until && new Date(until) });
-    return until === undefined ? `Resumed ${name}.` : `Paused ${name} until ${dateTime(until)}.`;
+    const reply = await api<{ paused: boolean; pause_until: string }>(
+      `CONSUMER.PAUSE.${stream}.${name}`,
+      { pause_until: until && new Date(until) },
+    );
+    if (until !== undefined && !reply.paused) {
+      throw new Error(
+        "The consumer is not paused, because that time has passed on the server's clock.",
+      );
+    }
+    return reply.paused
+      ? `Paused ${name} until ${dateTime(reply.pause_until)}.`
+      : `Resumed ${name}.`;
   };
   return (
     <div class="buttons">
@@ -197,7 +269,14 @@ export function ConsumerActions(props: {
         >
           <label>
             Minutes
-            <input name="minutes" type="number" min={1} defaultValue="10" required />
+            <input
+              name="minutes"
+              type="number"
+              min={1}
+              max={maxPauseMinutes}
+              defaultValue="10"
+              required
+            />
           </label>
         </ActionButton>
       )}

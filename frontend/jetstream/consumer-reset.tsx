@@ -6,6 +6,7 @@ import type { ConsumerInfo } from "../api/responses.ts";
 import { messagesOf } from "../api/stored-messages.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
+import { maxTime } from "../ui/format.tsx";
 import {
   type Backlog,
   backlogChange,
@@ -70,7 +71,7 @@ function PositionFields({ policy }: { readonly policy: unknown }): JSX.Element {
       {to === "time" ? (
         <label>
           Local time
-          <input name="time" required type="datetime-local" step={1} />
+          <input name="time" required type="datetime-local" max={maxTime} step={1} />
         </label>
       ) : null}
     </>

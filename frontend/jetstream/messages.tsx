@@ -7,7 +7,7 @@ import type { MessageQuery, StoredMessage } from "../api/stored-messages.ts";
 import type { Search } from "../api/use-search.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { bytes, count, dateTime, ErrorText, Name, Panel, plural } from "../ui/format.tsx";
+import { bytes, count, dateTime, ErrorText, maxTime, Name, Panel, plural } from "../ui/format.tsx";
 import { Expandable } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
@@ -18,8 +18,6 @@ import { MessageBody } from "./message-body.tsx";
 import { ExportButton } from "./message-export.tsx";
 import { type StreamState, useMessageList } from "./use-message-list.ts";
 
-/** A later time has no form in RFC 3339. */
-const maxTime = "9999-12-30T23:59:59";
 const minuteMillis = 60_000;
 const noFilter = { subject: "", header: "", text: "", from: 0, since: "", until: "" };
 /** By retention. Such a list may be out of date a moment after it was loaded. */

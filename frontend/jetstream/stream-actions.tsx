@@ -4,7 +4,8 @@ import type { JSX } from "preact";
 import type { StreamInfo } from "../api/responses.ts";
 import { api, headersOf, send, store } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { oneSubject, plural } from "../ui/format.tsx";
+import { plural } from "../ui/format.tsx";
+import { SubjectInput } from "../ui/subject-input.tsx";
 import { DefinitionButton } from "./definition.tsx";
 import { publishEffect, purgeEffect, storedText } from "./effects.ts";
 import { hasProtection, withoutProtection } from "./protection.ts";
@@ -51,14 +52,11 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
           {...publishEffect(info.config)}
           run={(values) => publish(info, values)}
         >
-          <label>
-            Subject
-            <input
-              name="subject"
-              required
-              defaultValue={/[*>]/.test(first) ? first.replace(/[*>].*$/, "") : first}
-            />
-          </label>
+          <SubjectInput
+            kind="literal"
+            required
+            defaultValue={/[*>]/.test(first) ? first.replace(/[*>].*$/, "") : first}
+          />
           <label>
             Text
             <textarea name="text" rows={5} />
@@ -92,10 +90,7 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
             return `Purged ${plural(purged, "message")}.`;
           }}
         >
-          <label>
-            Only this subject
-            <input name="filter" {...oneSubject} placeholder="all" />
-          </label>
+          <SubjectInput label="Only this subject" name="filter" kind="pattern" placeholder="all" />
         </ActionButton>
       )}
       {hasProtection(info.config) ? <EndProtectionButton name={name} /> : null}

@@ -7,7 +7,7 @@ import { untilFailure } from "../api/until-failure.ts";
 import { api, request } from "../session/session.ts";
 import { plural } from "../ui/format.tsx";
 import { linkTo } from "../ui/route.ts";
-import { type Config, type ConfigField, parseExact } from "./config-fields.ts";
+import { adjustments, type Config, type ConfigField, parseExact } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
 import { checkProtection, hasProtection } from "./protection.ts";
 import { removedBetween, type StreamState, streamWarning } from "./removals.ts";
@@ -159,6 +159,21 @@ export async function requireNew(noun: string, infoOperation: string): Promise<v
   }
 }
 
+/** Creates or updates an asset. `adjusted` describes the settings that the server has replaced. */
+export async function saveConfig<Reply>(
+  operation: string,
+  fields: readonly ConfigField[],
+  config: Config,
+  body: object = config,
+): Promise<Reply & { readonly adjusted: string }> {
+  const reply = await request<Reply & { readonly config: Config }>(
+    `$JS.API.${operation}`,
+    JSON.stringify(body),
+    { parse: parseExact },
+  );
+  return { ...reply, adjusted: adjustments(fields, config, reply.config) };
+}
+
 async function create(kind: StreamKind, account: string, config: Config): Promise<string> {
   const given = String(config["name"]);
   const name = kind.prefix + given;
@@ -167,9 +182,13 @@ async function create(kind: StreamKind, account: string, config: Config): Promis
   }
   checkHistory(kind, config);
   await requireNew(kind.noun, `STREAM.INFO.${name}`);
-  await api(`STREAM.CREATE.${name}`, { subjects: kind.subjectsOf?.(given), ...config, name });
+  const { adjusted } = await saveConfig(`STREAM.CREATE.${name}`, kind.fields, {
+    subjects: kind.subjectsOf?.(given),
+    ...config,
+    name,
+  });
   location.hash = linkTo("stream", account, name);
-  return `Created the ${kind.noun} ${given}.`;
+  return `Created the ${kind.noun} ${given}.${adjusted}`;
 }
 
 export function CreateButtons({
@@ -233,11 +252,15 @@ export function EditStreamButton({ shown }: { readonly shown: StreamConfig }): J
       load={load}
       save={async (config, warning) => {
         checkHistory(kind, config);
-        const { state } = await api<{ state: StreamState }>(`STREAM.UPDATE.${name}`, config);
+        const { state, adjusted } = await saveConfig<{ state: StreamState }>(
+          `STREAM.UPDATE.${name}`,
+          kind.fields,
+          config,
+        );
         const removed = warning?.figures
           ? ` That deleted ${plural(removedBetween(warning.state, state), "message")}.`
           : "";
-        return `Updated the ${kind.noun} ${ownName(name)}.${removed}`;
+        return `Updated the ${kind.noun} ${ownName(name)}.${removed}${adjusted}`;
       }}
     />
   );

@@ -62,15 +62,6 @@ export function parseSubjects(text: string): readonly string[] | null {
   }
 }
 
-/**
- * The attributes of an input that takes a single subject. They reject a list or an invalid subject,
- * which would silently match nothing.
- */
-export const oneSubject = {
-  pattern: "(?!.*[*>],)\\s*((?!>\\.)[^\\s.]+\\.)*[^\\s.]+\\s*",
-  title: "Enter one subject, not a list. No token may be empty, and > must be the last token.",
-} as const;
-
 /** A rate below 1 keeps two digits, so that neither it nor the ticks of its axis read as zero. */
 export function rate(value: number): string {
   if (value > 0 && value < 1) {
@@ -172,6 +163,9 @@ export function ErrorText({ text }: { readonly text: string }): JSX.Element | nu
     </p>
   );
 }
+
+/** The limit of a time input. A later time has no form in RFC 3339. */
+export const maxTime = "9999-12-30T23:59:59";
 
 export function dateTime(time: string | number): string {
   return new Date(time).toLocaleString("en-GB");

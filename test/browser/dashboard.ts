@@ -17,17 +17,22 @@ import { checkFilters } from "./filters.ts";
 import { checkHttpGateway } from "./http-gateway.ts";
 import { checkIncident } from "./incident.ts";
 import { checkInterruptions } from "./interruptions.ts";
+import { checkJobQueues } from "./job-queues.ts";
 import { launchBrowser } from "./launch-browser.ts";
 import { checkLoad } from "./load.ts";
 import { checkLogins } from "./logins.ts";
 import { checkOidc } from "./oidc.ts";
 import { checkOutcomes } from "./outcomes.ts";
 import { checkReading } from "./reading.ts";
+import { checkRecovery } from "./recovery.ts";
 import { checkSearching } from "./searching.ts";
 import { checkSecondClient } from "./second-client.ts";
 import { checkServices } from "./services.ts";
 import { checkStreamPage } from "./stream-page.ts";
 import { checkTenants } from "./tenants.ts";
+import { checkTopics } from "./topics.ts";
+import { checkTruePages } from "./true-pages.ts";
+import { checkTypedInput } from "./typed-input.ts";
 import { checkUnusualContent } from "./unusual-content.ts";
 import { checkWebsocket } from "./websocket.ts";
 import { allTraits, inWorkplace, type Trait, type Workplace } from "./workplace.ts";
@@ -84,6 +89,11 @@ const parts: Readonly<Record<string, Part>> = {
   buckets: simple(checkBuckets),
   "second-client": portable(checkSecondClient),
   outcomes: simple(checkOutcomes),
+  "true-pages": portable(checkTruePages),
+  "typed-input": portable(checkTypedInput),
+  "job-queues": portable(checkJobQueues),
+  topics: checkTopics,
+  recovery: checkRecovery,
   interruptions: checkInterruptions,
   incident: checkIncident,
   "unusual-content": checkUnusualContent,

@@ -154,7 +154,8 @@ async function checkObjectName({ connection, page, replicas, account }: Workplac
   // nats.js does not find that object, and stores a second one.
   await store.putBlob({ name }, Buffer.from("old"));
   await upload("second", "Deleted a second object of that name.");
-  await store.delete(name).catch(() => undefined);
+  await page.getByRole("row", { name: `${name} 6 B` }).waitFor();
+  await page.getByRole("row", { name: `${name} 3 B` }).waitFor({ state: "detached" });
   await confirm(await openDialog(page, "Delete object"), "Delete object");
   await page.getByText("No objects.").waitFor();
 

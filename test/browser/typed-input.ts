@@ -91,7 +91,7 @@ async function checkTyping({ connection, page, replicas, account }: Workplace): 
 
 /** Clicks the column's title, and waits until this row is the first. */
 async function sortBy(page: Page, title: string, order: string, first: string): Promise<void> {
-  await page.getByRole("button", { name: title }).first().click();
+  await page.locator("th").getByRole("button", { name: title }).first().click();
   await page.locator(`[aria-sort=${order}]`, { hasText: title }).first().waitFor();
   await page.getByRole("row").nth(1).filter({ hasText: first }).waitFor();
 }

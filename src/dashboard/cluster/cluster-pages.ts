@@ -111,7 +111,9 @@ export class ClusterPages implements Disposable {
         missing.set(name, reply.ok ? noReport.unsupported : reply.refusal);
       }
     }
-    const merged = await this.#queries.inTurns(mergedConnections(indexes, filter.sort, count));
+    const merged = await this.#queries.inTurns(
+      mergedConnections(indexes, filter.sort, count, filter.isReversed),
+    );
     const entries = merged.slice(offset);
     const rows = new Map<string, JsonObject>();
     const requests = [...Map.groupBy(entries, ([, , name]) => name)].map(async ([name, own]) => {
@@ -138,7 +140,9 @@ export class ClusterPages implements Disposable {
   async streams({ offset, limit, ...filter }: StreamsQuery): Promise<object> {
     const count = offset + Math.min(limit, maxRows);
     const indexes = await this.#indexes({ ...filter, count });
-    const merged = await this.#queries.inTurns(mergedIndex(indexes.map(entriesIn), count));
+    const merged = await this.#queries.inTurns(
+      mergedIndex(indexes.map(entriesIn), count, filter.isReversed),
+    );
     const entries = merged.slice(offset);
     const replies = successful(await this.#queries.queryAll("rows", { entries }));
     const rows = replies.map((reply) => new Fields(reply).array("rows"));

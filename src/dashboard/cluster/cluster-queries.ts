@@ -253,6 +253,7 @@ function* streamReport(view: ServerView, history: AssetHistory, query: Fields): 
         prefix: text("prefix"),
         search: text("search"),
         sort: text("sort"),
+        isReversed: query.boolean("isReversed", false),
         count,
       });
     }

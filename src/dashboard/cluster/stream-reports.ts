@@ -29,6 +29,7 @@ export interface IndexQuery {
   /** A substring of the name after the prefix; "" matches all. */
   readonly search: string;
   readonly sort: string;
+  readonly isReversed?: boolean;
   readonly count: number;
 }
 
@@ -66,24 +67,26 @@ export function isSortedByName({ sort }: IndexQuery): boolean {
   return !sortValues.has(sort);
 }
 
-function compareEntries(one: IndexEntry, other: IndexEntry): number {
-  if (one[2] !== other[2]) {
-    return other[2] - one[2];
-  }
-  if (one[1] !== other[1]) {
-    return one[1] < other[1] ? -1 : 1;
-  }
-  return one[0] < other[0] ? -1 : 1;
+/** Orders entries by value, largest first, and then by name. */
+function entryOrder(isReversed: boolean): (one: IndexEntry, other: IndexEntry) => number {
+  return (one, other) => {
+    if (one[2] !== other[2]) {
+      return other[2] - one[2];
+    }
+    const isBefore = one[1] === other[1] ? one[0] < other[0] : one[1] < other[1];
+    return isBefore === isReversed ? 1 : -1;
+  };
 }
 
 /**
- * Returns the first streams of the whole cluster in the requested order. Streams without a replica
- * here have the value 0.
+ * Returns the first streams of the whole cluster in the requested order, whose values are negated
+ * if it is reversed. Streams without a replica here come last, so that a replica's value counts.
  */
 export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradual<object> {
   const sortValue = sortValues.get(query.sort);
-  const first = new FirstInOrder(compareEntries, query.count);
-  const { prefix = "" } = query;
+  const { prefix = "", isReversed = false } = query;
+  const first = new FirstInOrder(entryOrder(isReversed), query.count);
+  const [sign, unknown] = isReversed ? [-1, Number.MIN_SAFE_INTEGER] : [1, 0];
   const search = query.search.toLowerCase();
   let total = 0;
   yield* forEachInBatches(allStreams(jetStream), scanBatchSize, ({ account, name }) => {
@@ -93,7 +96,7 @@ export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradu
       name.slice(prefix.length).toLowerCase().includes(search)
     ) {
       const local = sortValue && jetStream.account(account)?.stream(name);
-      first.add([account, name, local ? sortValue(local) : 0]);
+      first.add([account, name, local ? sign * sortValue(local) : unknown]);
       total += 1;
     }
   });
@@ -107,7 +110,9 @@ export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradu
 export function* mergedIndex(
   indexes: readonly (readonly IndexEntry[])[],
   count: number,
+  isReversed = false,
 ): Gradual<readonly IndexEntry[]> {
+  const compareEntries = entryOrder(isReversed);
   const cursors = indexes.map((entries) => ({ entries, at: 0 }));
   const merged = new Map<string, IndexEntry>();
   for (let scanned = 1; merged.size < count; scanned++) {
