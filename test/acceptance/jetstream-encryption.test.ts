@@ -75,9 +75,9 @@ test.each(["chachapoly", "aes"])("with %s no plaintext is stored on disk", async
 });
 
 test("the key and the cipher can be changed, and encryption can be turned off", async () => {
-  await withServer("key: one", fill);
-  expect(await withServer("key: two, prev_key: one, cipher: aes", read)).toBe("SECRET-BODY 1");
-  expect(await withServer("key: two", read)).toBe("SECRET-BODY 1");
+  await withServer("key: one, cipher: chachapoly", fill);
+  expect(await withServer("key: two, prev_key: one", read)).toBe("SECRET-BODY 1");
+  expect(await withServer("key: two, cipher: chachapoly", read)).toBe("SECRET-BODY 1");
   expect(readable()).toEqual([]);
   expect(await withServer("prev_key: two", read)).toBe("SECRET-BODY 1");
 });

@@ -184,7 +184,7 @@ class JetStreamKeys {
     names: "cipher",
     read: (node) =>
       choiceOf(node, ["chacha", "chachapoly", "aes"]) === "aes" ? "aes" : "chachapoly",
-    default: "chachapoly",
+    default: "aes",
     reload: "restart",
     restartName: "JetStreamCipher",
     format: formatPlain,

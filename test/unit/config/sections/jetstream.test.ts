@@ -36,7 +36,7 @@ describe("the jetstream block", () => {
   test("the keys are read into their options", () => {
     const text = `jetstream {
       strict: false, store_dir: "/tmp/x", max_mem: 1GB, max_file: "10G", domain: hub, key: k, prev_key: p
-      cipher: AES, unique_tag: " AZ: ", max_buffered_size: 5M, max_buffered_msgs: 7, request_queue_limit: 8
+      cipher: ChaCha, unique_tag: " AZ: ", max_buffered_size: 5M, max_buffered_msgs: 7, request_queue_limit: 8
       info_queue_limit: 9, max_concurrent_io: 10, scrub_rate: 2MB, balance_leaders: false, write_caching: true, extension_hint: no_extend
       status_in_metadata: false, required_guarantees: [{ streams: ["KV_*", S], guarantees: synced_writes }]
       limits {
@@ -56,7 +56,7 @@ describe("the jetstream block", () => {
       extensionHint: "no_extend",
       key: "k",
       previousKey: "p",
-      cipher: "aes",
+      cipher: "chachapoly",
       uniqueTag: "az:",
       balancesLeaders: false,
       cachesWrites: true,
