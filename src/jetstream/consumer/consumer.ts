@@ -621,8 +621,8 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#beforeExpiry = countBeforeExpiry(this.#core, below);
   }
 
-  onExpired(below: number): void {
-    followExpiry(this.#core, below, this.#beforeExpiry);
+  onExpired(below: number, limit: StreamLimit): void {
+    followExpiry(this.#core, below, this.#beforeExpiry, limit);
   }
 
   get backlog(): Backlog {

@@ -1,7 +1,7 @@
 // Updates a running consumer when its stream removes messages: its cursor, its ledger and its count
 // of missed messages.
 
-import { type StreamLimit, streamLimit } from "../stream/removal/limit-removals.ts";
+import type { StreamLimit } from "../stream/removal/limit-removals.ts";
 import type { OwnedCore } from "./consumer-core.ts";
 import { applyPurge, applyPurgeProgress, applyRemoval } from "./state/removals.ts";
 
@@ -44,7 +44,7 @@ export function followRemoval(
 }
 
 /**
- * A bulk removal for max_age may empty the store without naming its messages, so the missed ones
+ * A bulk removal for a limit may empty the store without naming its messages, so the missed ones
  * are the difference between two counts.
  */
 export function countBeforeExpiry({ cursor, ledger }: OwnedCore, below: number): Unfinished {
@@ -54,12 +54,17 @@ export function countBeforeExpiry({ cursor, ledger }: OwnedCore, below: number):
   return undelivered + pending === 0 ? nothingUnfinished : { undelivered, pending };
 }
 
-export function followExpiry(core: OwnedCore, below: number, before: Unfinished): void {
+export function followExpiry(
+  core: OwnedCore,
+  below: number,
+  before: Unfinished,
+  limit: StreamLimit,
+): void {
   const undelivered =
     before.undelivered === 0 ? 0 : Math.max(0, before.undelivered - core.cursor.pending);
   const missed = undelivered + before.pending - core.ledger.pendingBelow(below);
   if (missed > 0 && !core.isFenced) {
-    core.noteMissed(streamLimit.maxAge, missed);
+    core.noteMissed(limit, missed);
   }
 }
 

@@ -172,11 +172,18 @@ export function endOfCached(store: MessageStore, from: number, below: number): n
     return below;
   }
   const view = new MessageView("ahead");
-  for (let at = store.nextPresent(from); at < below; at = store.nextPresent(at + stride)) {
-    describeMessage(store, at, view);
+  for (let at = store.nextPresent(from); at < below;) {
+    const loadedBelow = attemptRead(() => store.loadHeads?.(at, view) ?? at);
+    if (loadedBelow === "unavailable") {
+      return at + 1;
+    }
+    if (loadedBelow === at) {
+      describeMessage(store, at, view);
+    }
     if (view.isCold) {
       return Math.min(below, at + stride);
     }
+    at = store.nextPresent(loadedBelow > at ? loadedBelow : at + stride);
   }
   return below;
 }

@@ -327,6 +327,16 @@ export interface MessageStore {
    */
   prepareRemoval?(below: number): void;
   /**
+   * Loads the stored heads of some messages from `from` on, so that removing them reads no record.
+   * Returns the sequence after them, which is `from` if none are stored. Throws like `describe`.
+   */
+  loadHeads?(from: number, view: MessageView): number;
+  /**
+   * Returns a sequence up to `below`, before which the messages cost at most `maxBytes` together.
+   * It may be lower than necessary. Never throws.
+   */
+  endOfBytes?(maxBytes: number, below: number): number;
+  /**
    * Enclose the removals of one entry. The store then frees its leading segments and reads the new
    * first message's timestamp only once, at the end. Neither method throws UnreadableError.
    */

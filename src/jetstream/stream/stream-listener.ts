@@ -9,6 +9,8 @@ import type { StreamLimit } from "./removal/limit-removals.ts";
  * A count of undelivered messages that follows bulk removals, so that it never has to be repeated.
  */
 export interface Backlog {
+  /** True while the count is only an upper bound. */
+  readonly isCounting: boolean;
   /** Whether `removedMany` must be called when all messages below this sequence are removed. */
   reachesBelow(sequence: number): boolean;
   /** Receives the removed messages that match the listener's filter, in ascending order. */
@@ -42,11 +44,11 @@ export interface StreamListener {
    */
   onRemoved(sequence: number, isPurged?: boolean, limit?: StreamLimit | null): void;
   /**
-   * This server is about to remove the messages below this sequence in bulk, for max_age.
+   * This server is about to remove the messages below this sequence in bulk, for a limit.
    * `onExpired` follows, after `onPurged` if any message was removed.
    */
   onExpiring?(below: number): void;
-  onExpired?(below: number): void;
+  onExpired?(below: number, limit: StreamLimit): void;
   /** Absent or null unless the listener counts its undelivered messages. */
   readonly backlog?: Backlog | null;
   /**

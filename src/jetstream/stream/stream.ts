@@ -189,7 +189,7 @@ export class Stream implements StreamCore {
       committer,
       config,
       limitRemovals: this.limitRemovals,
-      hasListeners: () => this.listenerCount > 0,
+      listeners: () => [...this.#groups.listeners()],
       onUnreadable: () => this.#later.retry(),
     });
     this.#expiry = this.#makeExpiry(longWork);

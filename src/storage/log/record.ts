@@ -44,7 +44,7 @@ export const recordKind = {
   sealed: 6,
   /** A removed message whose headers and body were overwritten. */
   erased: 7,
-  /** The summary of a finished segment; see segment-footer.ts. */
+  /** The summary of a finished segment; see segment-footer.ts and stored-heads.ts. */
   footer: 8,
 } as const;
 

@@ -575,7 +575,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog, Purgin
   #beginBatch(): void {
     this.#hasBatch = true;
     this.#preference.onBatchBegun();
-    if (this.#active.isFull(this.segmentLimits, this.liveBytes)) {
+    const isFull = this.#active.isFull(this.segmentLimits, this.liveBytes);
+    this.list.reader.heads.onBatchBegun(this.active, isFull, this.segmentLimits);
+    if (isFull) {
       this.#writer.moveTo(this.#active.roll(this.#writer.nextSequence));
     }
     this.#isMarked = !this.#isRelaxed || this.#sync.hasMoved;
@@ -627,7 +629,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog, Purgin
     const { files, clock } = this.#deps;
     if (finished !== null) {
       this.#cutAhead(finished);
-      finishSegment(this.#deps, this.list.reader, finished, segment);
+      finishSegment(this.#deps, this.list.reader, this.sealer, finished, segment);
       this.compaction.note(finished);
     }
     if (header !== null) {

@@ -1,6 +1,9 @@
 // Keeps the heads of some thousand messages in about 20 bytes each. A head is a record's fixed
 // fields and its subject, which is all that the removal of a message needs. The page has each
 // subject once, and the equally long messages of a run share one row.
+//
+// An encoded page has the numbers of `field` as 64-bit floats, then the rows, the subjects and, if
+// it has them, the rare fields as 64-bit floats.
 
 import { assert } from "../../base/assert.ts";
 import type { Cached } from "../block/block-cache.ts";
@@ -18,6 +21,15 @@ const word = {
   back: 4,
 } as const;
 const rowWords = 5;
+const field = {
+  first: 0,
+  end: 8,
+  denseFrom: 16,
+  firstMicros: 24,
+  rows: 32,
+  subjectBytes: 40,
+} as const;
+const fieldsBytes = 48;
 const maxHalf = 0xffff;
 const minRows = 8;
 const maxRows = 8192;
@@ -84,13 +96,73 @@ export class HeadPage implements Cached {
   #rare: Float64Array | null = null;
   #foundRow = 0;
 
-  constructor({ sequence, timeMicros, fitsPage }: RecordHead, onEvict: (page: HeadPage) => void) {
+  constructor(
+    { sequence, timeMicros, fitsPage }: Pick<RecordHead, "sequence" | "timeMicros" | "fitsPage">,
+    onEvict: (page: HeadPage) => void,
+  ) {
     assert(fitsPage, "a head's subject or headers are too long for a page");
     this.first = sequence;
     this.end = sequence;
     this.denseFrom = sequence;
     this.#firstMicros = timeMicros;
     this.#onEvict = onEvict;
+  }
+
+  /**
+   * The page refers to the bytes, which must begin at a multiple of 4 in their buffer. No head may
+   * be added to it.
+   */
+  static decode(bytes: Uint8Array, onEvict: (page: HeadPage) => void): HeadPage {
+    const { buffer, byteOffset, length } = bytes;
+    const view = new DataView(buffer, byteOffset, length);
+    const numberAt = (at: number): number => view.getFloat64(at, true);
+    const timeMicros = numberAt(field.firstMicros);
+    const page = new HeadPage(
+      { sequence: numberAt(field.first), timeMicros, fitsPage: true },
+      onEvict,
+    );
+    page.end = numberAt(field.end);
+    page.denseFrom = numberAt(field.denseFrom);
+    page.#count = numberAt(field.rows) | 0;
+    page.#subjectsEnd = numberAt(field.subjectBytes) | 0;
+    page.#rows = new Int32Array(buffer, byteOffset + fieldsBytes, page.#count * rowWords);
+    const subjectsAt = fieldsBytes + page.#rows.byteLength;
+    const rareAt = subjectsAt + page.#subjectsEnd;
+    page.#subjects = bytes.subarray(subjectsAt, rareAt);
+    page.#rare = rareAt < length ? new Float64Array(bytes.slice(rareAt).buffer) : null;
+    return page;
+  }
+
+  get encodedBytes(): number {
+    const rowBytes = 4 * rowWords + (this.#rare === null ? 0 : 16);
+    return fieldsBytes + rowBytes * this.#count + this.#subjectsEnd;
+  }
+
+  /** The result has `before` and `after` more bytes for the caller. */
+  encode(before: number, after: number): Uint8Array {
+    const bytes = new Uint8Array(before + this.encodedBytes + after);
+    const view = new DataView(bytes.buffer, before);
+    view.setFloat64(field.first, this.first, true);
+    view.setFloat64(field.end, this.end, true);
+    view.setFloat64(field.denseFrom, this.denseFrom, true);
+    view.setFloat64(field.firstMicros, this.#firstMicros, true);
+    view.setFloat64(field.rows, this.#count, true);
+    view.setFloat64(field.subjectBytes, this.#subjectsEnd, true);
+    const rows = new Uint8Array(
+      this.#rows.buffer,
+      this.#rows.byteOffset,
+      4 * rowWords * this.#count,
+    );
+    const subjectsAt = before + fieldsBytes + rows.length;
+    bytes.set(rows, before + fieldsBytes);
+    bytes.set(this.#subjects.subarray(0, this.#subjectsEnd), subjectsAt);
+    if (this.#rare !== null) {
+      bytes.set(
+        new Uint8Array(this.#rare.buffer, 0, 16 * this.#count),
+        subjectsAt + this.#subjectsEnd,
+      );
+    }
+    return bytes;
   }
 
   get memoryBytes(): number {
@@ -123,11 +195,40 @@ export class HeadPage implements Cached {
       assert(head.sequence > this.end, "heads are added out of order");
       this.denseFrom = head.sequence;
     }
-    if (!this.#extendRun(head, offset, time, parts)) {
-      this.#addRow(head, offset, time, parts);
+    this.#append(offset, time, head.length, parts, head.back);
+    if (this.#rare !== null) {
+      this.#rare[2 * this.#count - 2] = head.expiresMicros;
+      this.#rare[2 * this.#count - 1] = head.restNanos;
     }
-    this.end = head.sequence + 1;
-    this.liveBytes += head.length;
+    return true;
+  }
+
+  /**
+   * A shortcut for the usual record that was just written: it directly follows the last one, its
+   * subject is on the page, and there is space for its row. Returns false if `add` must be used.
+   * The back link of a new record comes from the index, so the subjects need no comparison.
+   */
+  addLinked(view: DataView, at: number): boolean {
+    const count = this.#count;
+    const offset = (this.end - this.first) | 0;
+    const back = view.getInt32(at + fieldOffset.back, true);
+    const headerLength = view.getInt32(at + fieldOffset.headerLength, true);
+    const micros = readMicros(view, at + fieldOffset.timeMicros) - this.#firstMicros;
+    const time = micros | 0;
+    if (
+      !(back === 1 || (back > 1 && back <= count && offset === count)) ||
+      readUint64(view, at + fieldOffset.sequence) !== this.end ||
+      count * rowWords === this.#rows.length ||
+      (offset | headerLength) > maxHalf ||
+      time !== micros ||
+      readUint64(view, at + fieldOffset.expiresMicros) !== 0 ||
+      view.getUint16(at + fieldOffset.restNanos, true) !== 0
+    ) {
+      return false;
+    }
+    const subject = (this.#rows[(count - back) * rowWords + word.parts] ?? 0) & maxHalf;
+    const length = view.getInt32(at + fieldOffset.length, true);
+    this.#append(offset, time, length, subject | (headerLength << 16), back);
     return true;
   }
 
@@ -160,16 +261,22 @@ export class HeadPage implements Cached {
     return true;
   }
 
-  #extendRun(head: RecordHead, offset: number, time: number, parts: number): boolean {
-    if (head.back !== 1 || head.sequence === this.denseFrom || this.#rare !== null) {
-      return false;
+  #append(offset: number, time: number, length: number, parts: number, back: number): void {
+    const mayExtend = back === 1 && this.first + offset !== this.denseFrom && this.#rare === null;
+    if (!(mayExtend && this.#extendRun(offset, time, length, parts))) {
+      this.#addRow(offset, time, length, parts, back);
     }
+    this.end = this.first + offset + 1;
+    this.liveBytes += length;
+  }
+
+  #extendRun(offset: number, time: number, length: number, parts: number): boolean {
     const rows = this.#rows;
     const at = (this.#count - 1) * rowWords;
     const first = (rows[at + word.sequences] ?? 0) & maxHalf;
     const isSame =
       rows[at + word.parts] === parts &&
-      rows[at + word.length] === head.length &&
+      rows[at + word.length] === length &&
       rows[at + word.time] === time - (offset - first);
     if (isSame) {
       rows[at + word.sequences] = first | (offset << 16);
@@ -177,7 +284,7 @@ export class HeadPage implements Cached {
     return isSame;
   }
 
-  #addRow(head: RecordHead, offset: number, time: number, parts: number): void {
+  #addRow(offset: number, time: number, length: number, parts: number, back: number): void {
     const row = this.#count++;
     const at = row * rowWords;
     if (at === this.#rows.length) {
@@ -187,13 +294,9 @@ export class HeadPage implements Cached {
     const rows = this.#rows;
     rows[at + word.sequences] = offset | (offset << 16);
     rows[at + word.time] = time;
-    rows[at + word.length] = head.length;
+    rows[at + word.length] = length;
     rows[at + word.parts] = parts;
-    rows[at + word.back] = head.back;
-    if (this.#rare !== null) {
-      this.#rare[2 * row] = head.expiresMicros;
-      this.#rare[2 * row + 1] = head.restNanos;
-    }
+    rows[at + word.back] = back;
   }
 
   /**

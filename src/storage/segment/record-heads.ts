@@ -1,7 +1,8 @@
 // Keeps the heads of a log's records in memory, so that removing a message or listing its subject
-// does not read it. Every log keeps those of the long records that it writes. Once the removal of
-// its oldest messages has had to read, it keeps those of all new records. Older records, and those
-// beyond the cache's limit, are read in bulk just before their removal.
+// does not read it. Every log keeps those of the long records that it writes. A growing log also
+// collects the others, stores them with their segment, and loads them for a removal. Once the
+// removal of its oldest messages has had to read, it keeps those of all new records. The remaining
+// records are read in bulk just before their removal.
 
 import { blockBytes } from "../block/block.ts";
 import { readAheadBytes } from "../block/block-buffers.ts";
@@ -11,6 +12,7 @@ import { fieldOffset, recordKind } from "../log/record.ts";
 import { HeadPage, type RecordBytes, RecordHead } from "./head-page.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { Segment } from "./segment.ts";
+import type { SegmentLimits } from "./segment-size.ts";
 
 /** A longer record shares its block with no similar one, so reading it takes a read of its own. */
 const maxShortBytes = blockBytes / 2;
@@ -24,6 +26,17 @@ const maxShortShare = 7 / 8;
  * because they are then cheap to read.
  */
 const sparseShare = 1 / 16;
+/** A page is stored only if its records are this many times as large. */
+export const minStoredRatio = 10;
+/** The heads of shorter records would rarely reach that ratio, so they are not collected. */
+const minCollectedBytes = 256;
+/**
+ * Heads are collected once a segment's live records have this share of the smallest full segment.
+ * Small streams and short queues never reach it.
+ */
+const minCollectedShare = 1 / 4;
+/** The stored pages that a log has in memory. They cover the ranges that are being removed. */
+const maxLoadedPages = 16;
 
 const added: RecordHead = new RecordHead();
 const found: RecordHead = new RecordHead();
@@ -35,6 +48,14 @@ export class RecordHeads {
   #written: HeadPages | null = null;
   /** Null until a removal has had to read. */
   #read: HeadPages | null = null;
+  /** In the order in which they were loaded. */
+  readonly #loaded: HeadPage[] = [];
+  readonly onUnloaded = (page: HeadPage): void => {
+    this.#loaded.splice(this.#loaded.indexOf(page), 1);
+  };
+  /** Whether the heads of short records are collected for the active segment. */
+  #isCollecting = false;
+  #beginsPage = false;
 
   constructor(deps: LogDeps) {
     this.#deps = deps;
@@ -42,15 +63,76 @@ export class RecordHeads {
 
   /** The result is valid until the next call on any log. */
   find(sequence: number): RecordHead | null {
-    return this.#written?.find(sequence) ?? this.#read?.find(sequence) ?? null;
+    return this.pageOf(sequence)?.find(sequence, found) === true
+      ? found
+      : (this.#read?.find(sequence) ?? null);
+  }
+
+  /** Returns the written or loaded page that spans the sequence. It may have gaps. */
+  pageOf(sequence: number): HeadPage | null {
+    const loaded = this.#loaded;
+    for (let at = loaded.length - 1; at >= 0; at--) {
+      const page = loaded[at];
+      if (page !== undefined && sequence >= page.first && sequence < page.end) {
+        return page;
+      }
+    }
+    return this.#written?.pageOf(sequence) ?? null;
+  }
+
+  /** If `isFull`, the batch goes into a new segment, which is expected to resemble `active`. */
+  onBatchBegun({ live, liveBytes }: Segment, isFull: boolean, { minBytes }: SegmentLimits): void {
+    this.#beginsPage ||= isFull;
+    if (isFull || !this.#isCollecting) {
+      this.#isCollecting =
+        liveBytes >= minBytes * minCollectedShare && liveBytes >= live * minCollectedBytes;
+    }
   }
 
   /** Called for each message record that is added to the log. */
   onWritten(block: RecordBytes, at: number, length: number): void {
-    if (length > maxShortBytes || (this.#read !== null && this.#written?.isFull !== true)) {
-      this.#written ??= new HeadPages(this.#deps.cache.heads);
-      this.#written.add(added.read(block, at));
+    if (this.#isCollecting && !this.#beginsPage && this.#written?.last?.addLinked(block.view, at)) {
+      return;
     }
+    const isWanted = this.#isCollecting || this.#read !== null;
+    if (length > maxShortBytes || (isWanted && this.#written?.isFull !== true)) {
+      this.#written ??= new HeadPages(this.#deps.cache.heads);
+      if (this.#written.add(added.read(block, at), this.#beginsPage)) {
+        this.#beginsPage = false;
+      }
+    }
+  }
+
+  /**
+   * Returns the pages to store with the segment that has these sequences. Those of short records
+   * leave the memory, unless the log has been removing its oldest messages and has few pages.
+   */
+  takeFinished(first: number, below: number): readonly HeadPage[] {
+    const pages = (this.#written?.pages ?? []).filter(
+      (page) =>
+        page.first >= first &&
+        page.end <= below &&
+        page.liveBytes >= minStoredRatio * page.encodedBytes,
+    );
+    const { heads: cache } = this.#deps.cache;
+    const areKept = this.#read !== null && (this.#written?.bytes ?? 0) < cache.limitBytes / 2;
+    for (const page of areKept ? [] : pages) {
+      if (page.liveBytes <= (page.end - page.first) * maxShortBytes) {
+        drop(page, cache);
+      }
+    }
+    return pages;
+  }
+
+  /** The page's eviction must call `onUnloaded`. */
+  addLoaded(page: HeadPage): void {
+    const { heads: cache } = this.#deps.cache;
+    const [oldest] = this.#loaded;
+    if (this.#loaded.push(page) > maxLoadedPages && oldest !== undefined) {
+      drop(oldest, cache);
+    }
+    page.cachedBytes = page.memoryBytes;
+    cache.add(page);
   }
 
   /**
@@ -85,51 +167,62 @@ export class RecordHeads {
   forgetBelow(first: number): void {
     this.#written?.forgetBelow(first);
     this.#read?.forgetBelow(first);
+    for (let at = this.#loaded.length - 1; at >= 0; at--) {
+      const page = this.#loaded[at];
+      if (page !== undefined && page.end <= first) {
+        drop(page, this.#deps.cache.heads);
+      }
+    }
   }
 }
 
 /** Pages in the order of their sequences. The cache may evict any of them. */
 class HeadPages {
   readonly #cache: BlockCache["heads"];
-  readonly #pages: HeadPage[] = [];
-  #bytes = 0;
+  readonly pages: HeadPage[] = [];
+  bytes = 0;
   /** The removals since the last search for sparse pages, which they pay for. */
   #removals = 0;
   readonly #onEvict = (page: HeadPage): void => {
-    this.#pages.splice(this.#pages.indexOf(page), 1);
-    this.#bytes -= page.cachedBytes;
+    this.pages.splice(this.pages.indexOf(page), 1);
+    this.bytes -= page.cachedBytes;
   };
 
   constructor(cache: BlockCache["heads"]) {
     this.#cache = cache;
   }
 
-  get isFull(): boolean {
-    return this.#bytes > this.#cache.limitBytes * maxShortShare;
+  get last(): HeadPage | undefined {
+    return this.pages[this.pages.length - 1];
   }
 
-  /** The sequence must be above all earlier ones. */
-  add(head: RecordHead, beginsPage = false): void {
+  get isFull(): boolean {
+    return this.bytes > this.#cache.limitBytes * maxShortShare;
+  }
+
+  /** The sequence must be above all earlier ones. Returns false if the head fits no page. */
+  add(head: RecordHead, beginsPage: boolean): boolean {
     if (!head.fitsPage) {
-      return;
+      return false;
     }
-    let page = beginsPage ? undefined : this.#pages.at(-1);
+    let page = beginsPage ? undefined : this.last;
     while (page === undefined || !page.add(head)) {
       this.#dropSparse();
       page = new HeadPage(head, this.#onEvict);
-      this.#pages.push(page);
+      this.pages.push(page);
     }
     const { memoryBytes } = page;
     if (memoryBytes !== page.cachedBytes) {
       this.#cache.remove(page);
-      this.#bytes += memoryBytes - page.cachedBytes;
+      this.bytes += memoryBytes - page.cachedBytes;
       page.cachedBytes = memoryBytes;
       this.#cache.add(page);
     }
+    return true;
   }
 
   onRemoved(sequence: number): void {
-    const page = this.#pageOf(sequence);
+    const page = this.pageOf(sequence);
     if (page?.find(sequence, found) === true) {
       page.liveBytes -= found.length;
       this.#removals++;
@@ -138,13 +231,12 @@ class HeadPages {
 
   /** `forgetBelow` frees nothing after an old message that stays, such as an unchanging key. */
   #dropSparse(): void {
-    if (this.#removals < this.#pages.length) {
+    if (this.#removals < this.pages.length) {
       return;
     }
     this.#removals = 0;
-    for (const page of this.#pages.filter(isSparse)) {
-      this.#cache.remove(page);
-      page.evict();
+    for (const page of this.pages.filter(isSparse)) {
+      drop(page, this.#cache);
     }
   }
 
@@ -163,12 +255,12 @@ class HeadPages {
   }
 
   find(sequence: number): RecordHead | null {
-    return this.#pageOf(sequence)?.find(sequence, found) === true ? found : null;
+    return this.pageOf(sequence)?.find(sequence, found) === true ? found : null;
   }
 
   /** Returns a sequence below which all from `from` on have a head. */
   endOfRange(from: number): number {
-    const page = this.#pageOf(from);
+    const page = this.pageOf(from);
     if (page?.find(from, found) !== true) {
       return from;
     }
@@ -181,22 +273,21 @@ class HeadPages {
    */
   forgetBelow(first: number): void {
     const kept = first === Number.POSITIVE_INFINITY ? 0 : 1;
-    while (this.#pages.length > kept) {
-      const page = this.#pages[0];
+    while (this.pages.length > kept) {
+      const page = this.pages[0];
       if (page === undefined || page.end > first) {
         return;
       }
-      this.#cache.remove(page);
-      page.evict();
+      drop(page, this.#cache);
     }
   }
 
-  #pageOf(sequence: number): HeadPage | null {
+  pageOf(sequence: number): HeadPage | null {
     let low = 0;
-    let high = this.#pages.length - 1;
+    let high = this.pages.length - 1;
     // Most lookups are for the oldest messages.
     for (let at = 0; low <= high; at = (low + high) >> 1) {
-      const page = this.#pages[at];
+      const page = this.pages[at];
       if (page === undefined || sequence < page.first) {
         high = at - 1;
       } else if (sequence >= page.end) {
@@ -211,4 +302,9 @@ class HeadPages {
 
 function isSparse({ liveBytes, memoryBytes }: HeadPage): boolean {
   return liveBytes < memoryBytes * sparseShare;
+}
+
+function drop(page: HeadPage, cache: BlockCache["heads"]): void {
+  cache.remove(page);
+  page.evict();
 }

@@ -7,6 +7,7 @@
 //
 //    number of blocks (u32); for each: first sequence (u64), file offset (u64)
 //    number of tombstone runs (u32); for each: first and last sequence (u64 each)
+//    for each stored page of heads: first sequence (u64), sequences (u32), record length (u32)
 //    length of the record (u32)
 
 import { assert } from "../../base/assert.ts";
@@ -22,7 +23,7 @@ import {
   writeUint64,
 } from "../log/record.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
-import { SegmentTable } from "./segment-table.ts";
+import { SegmentTable, type StoredPage } from "./segment-table.ts";
 
 export interface SegmentFooter {
   readonly table: SegmentTable;
@@ -48,7 +49,7 @@ export function* encodeFooter(
 ): Gradual<Uint8Array> {
   const { table, removed } = footer;
   const lengthWith = (count: number): number =>
-    recordOverhead + (table.count + count) * pairBytes + 12;
+    recordOverhead + (table.count + count + table.heads.length) * pairBytes + 12;
   const bytes = new Uint8Array(lengthWith(removed.maxRunCount));
   const view = new DataView(bytes.buffer);
   let at: number = fieldOffset.content;
@@ -79,6 +80,12 @@ export function* encodeFooter(
   const length = lengthWith(runs);
   writeChange(bytes, view, 0, length, recordKind.footer, footer.lastSequence, footer.removedBelow);
   view.setUint32(runsAt - 4, runs, true);
+  for (const page of table.heads) {
+    writeUint64(view, at, page.first);
+    view.setUint32(at + 8, page.end - page.first, true);
+    view.setUint32(at + 12, page.length, true);
+    at += pairBytes;
+  }
   view.setUint32(at, length, true);
   checksum.seal(bytes, view, 0, length, salt);
   return bytes.subarray(0, length);
@@ -90,7 +97,8 @@ export function* encodeFooter(
  */
 export function decodeFooter(bytes: Uint8Array, end: number): SegmentFooter | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (bytes[fieldOffset.kind] !== recordKind.footer) {
+  const length = view.getUint32(bytes.length - footerTailBytes, true);
+  if (bytes[fieldOffset.kind] !== recordKind.footer || length !== bytes.length) {
     return null;
   }
   const table = new SegmentTable();
@@ -101,7 +109,8 @@ export function decodeFooter(bytes: Uint8Array, end: number): SegmentFooter | nu
     table.add(readUint64(view, at), readUint64(view, at + 8));
     at += pairBytes;
   }
-  table.end = end;
+  table.heads = decodePages(view, at + 4 + view.getUint32(at, true) * pairBytes, end);
+  table.end = table.heads[0]?.offset ?? end;
   let removed: SequenceSet | null = null;
   return {
     table,
@@ -113,6 +122,18 @@ export function decodeFooter(bytes: Uint8Array, end: number): SegmentFooter | nu
     removedBelow: readUint64(view, fieldOffset.timeMicros),
     lastSequence: readUint64(view, fieldOffset.sequence),
   };
+}
+
+function decodePages(view: DataView, start: number, footerOffset: number): StoredPage[] {
+  const pages: StoredPage[] = [];
+  let offset = footerOffset;
+  for (let at = view.byteLength - footerTailBytes - pairBytes; at >= start; at -= pairBytes) {
+    const first = readUint64(view, at);
+    const length = view.getUint32(at + 12, true);
+    offset -= length;
+    pages.push({ first, end: first + view.getUint32(at + 8, true), offset, length });
+  }
+  return pages.reverse();
 }
 
 function decodeRuns(view: DataView, start: number): SequenceSet {

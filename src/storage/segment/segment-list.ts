@@ -2,6 +2,7 @@
 // is remembered, so sequential reads need no lookup.
 
 import { assert } from "../../base/assert.ts";
+import { messageOrRethrow } from "../../base/server-error.ts";
 import { Block } from "../block/block.ts";
 import type { Records } from "../block/single-record.ts";
 import type { ColdMode } from "./cold-reads.ts";
@@ -116,7 +117,29 @@ export class SegmentList {
       if (segment === null) {
         return;
       }
-      heads.prepare(segment, from, salt);
+      const loadedBelow = this.loadUncachedHeads(from);
+      if (loadedBelow > from) {
+        heads.preparedBelow = loadedBelow;
+      } else {
+        heads.prepare(segment, from, salt);
+      }
+    }
+  }
+
+  /**
+   * Like `SegmentReader.loadHeads`, unless the message's block is cached. Never throws: a disk
+   * error is handled when the message itself is read.
+   */
+  loadUncachedHeads(from: number): number {
+    const segment = this.segmentOf(from);
+    if (segment === null || segment.blocks.has(segment.table?.find(from) ?? -1)) {
+      return from;
+    }
+    try {
+      return this.reader.loadHeads(segment, from, "blocking");
+    } catch (failure) {
+      messageOrRethrow(failure);
+      return from;
     }
   }
 

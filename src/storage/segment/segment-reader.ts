@@ -25,6 +25,7 @@ import type { Segment } from "./segment.ts";
 import { decodeFooter, footerTailBytes, type SegmentFooter } from "./segment-footer.ts";
 import { headerBytes } from "./segment-header.ts";
 import { SegmentTable, TableBuilder } from "./segment-table.ts";
+import { decodeHeads } from "./stored-heads.ts";
 
 export type RecordVisit = (bytes: Uint8Array, view: DataView, at: number) => void;
 
@@ -164,6 +165,36 @@ export class SegmentReader {
     this.forgetBlocks(segment);
     this.keepTable(segment, found);
     return found;
+  }
+
+  /**
+   * Loads the stored page that has the head of this sequence. Returns the end of that page, or
+   * `from` if there is none. Throws DiskError.
+   */
+  loadHeads(segment: Segment, from: number, mode: ColdMode): number {
+    const table = this.table(segment, mode);
+    const stored = table.heads.find(({ first, end }) => from >= first && from < end);
+    // A replica that had diverged has the heads of other messages under the restored sequences.
+    if (stored === undefined || segment.restored !== null) {
+      return from;
+    }
+    if (this.heads.pageOf(from) !== null) {
+      return stored.end;
+    }
+    const { offset, length } = stored;
+    const page = decodeHeads(
+      this.bytes(segment, offset, offset + length, mode === "ahead" ? "background" : mode),
+      segment.isSealed ? this.#sealer : null,
+      this.salt,
+      this.#deps.checksum,
+      this.heads.onUnloaded,
+    );
+    if (page === null) {
+      table.heads = table.heads.filter((other) => other !== stored);
+      return from;
+    }
+    this.heads.addLoaded(page);
+    return stored.end;
   }
 
   /** Evicts a block if it is cached and has no unwritten records. */

@@ -10,9 +10,21 @@ import type { RecordVisitor } from "../log/record-walk.ts";
 const entryBytes = 16;
 const tableOverhead = 120;
 
+/** Locates the stored heads of the sequences from `first` to before `end`. */
+export interface StoredPage {
+  readonly first: number;
+  readonly end: number;
+  readonly offset: number;
+  readonly length: number;
+}
+
+const noPages: readonly StoredPage[] = [];
+
 export class SegmentTable implements Cached {
   /** The offset at which the last block ends. */
   end = 0;
+  /** The records of heads that follow the last block (stored-heads.ts). */
+  heads: readonly StoredPage[] = noPages;
   wasUsed = true;
   cacheSlot = -1;
   readonly isPinned = false;

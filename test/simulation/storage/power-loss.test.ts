@@ -98,6 +98,7 @@ interface Manner {
   readonly isPurging?: boolean;
   readonly hasRuns?: boolean;
   readonly hasLongMessages?: boolean;
+  readonly minBodyBytes?: number;
   readonly secondSyncBytes?: number;
   /** Sends small batches through a redo log with files of this size. */
   readonly redoFileBytes?: number;
@@ -114,6 +115,7 @@ async function run(seed: number, manner: Manner): Promise<void> {
     ...varietyOf(random, syncIntervalMillis),
     ...(manner.isChurning ? { segmentLimits: tiny, checkpointBytes: 1000 } : {}),
     hasLongMessages: manner.hasLongMessages === true,
+    ...(manner.minBodyBytes ? { minBodyBytes: manner.minBodyBytes, segmentLimits: tiny } : {}),
     ...(secondSyncBytes === undefined ? {} : { secondSyncBytes }),
     ...(redoFileBytes === undefined ? {} : { redoFileBytes, minSharers: 1 }),
   };
@@ -186,6 +188,11 @@ test("a sync of the redo log is as safe as a sync of the stream's own file", asy
 test("messages that are longer than a block survive removals, compactions and power failures", async () => {
   await runAll(seeds(20), { ...strict, hasLongMessages: true });
   await runAll(seeds(10), { ...relaxed, hasLongMessages: true });
+}, 600_000);
+
+test("segments with stored heads survive removals, compactions and power failures", async () => {
+  await runAll(seeds(40), { ...strict, minBodyBytes: 600, hasRuns: true });
+  await runAll(seeds(20), { ...relaxed, minBodyBytes: 600, hasRuns: true });
 }, 600_000);
 
 test("erasing purged records loses no later message in a power failure", async () => {

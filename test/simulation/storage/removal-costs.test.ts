@@ -250,7 +250,7 @@ test("a range of short messages is read at once, and leaves the state that singl
     }
     expect(ranged.store.state).toEqual(single.store.state);
   }
-  expect([ranged.costs.reads, single.costs.reads]).toEqual([3, 3]);
+  expect([ranged.costs.reads, single.costs.reads]).toEqual([2, 2]);
   expect(ranged.store.subjectTotals("s.0")).toEqual({ messages: 100, first: 502, last: 700 });
   const view = new MessageView();
   expect(ranged.store.next(SubjectFilter.all, 1, view)).toBeTrue();

@@ -54,6 +54,8 @@ export interface StoreVariety {
   readonly isSealed?: boolean;
   /** Makes some messages longer than a block. */
   readonly hasLongMessages?: boolean;
+  /** Lengthens all messages. From about 400 bytes on, their heads are stored. */
+  readonly minBodyBytes?: number;
   readonly sealers?: SealerSource;
   readonly log?: Log;
   readonly scrubRate?: number;
@@ -67,7 +69,7 @@ export function openStores(
   random: SimulatedRandom,
   variety: StoreVariety,
 ): Stores {
-  const { isSealed, hasLongMessages: _, ...others } = variety;
+  const { isSealed, hasLongMessages: _, minBodyBytes: __, ...others } = variety;
   return openFileStores({
     disk,
     clock: time,
@@ -146,7 +148,9 @@ export class StoreStage {
     }
     const sequence = store.state.lastSequence + (random.isOne(12) ? 1 + random.below(4) : 1);
     const extra = this.#variety.hasLongMessages === true && random.isOne(3) ? 8000 : 0;
-    const length = extra + (random.isOne(8) ? random.below(3000) : random.below(120));
+    const { minBodyBytes = 0 } = this.#variety;
+    const length =
+      minBodyBytes + extra + (random.isOne(8) ? random.below(3000) : random.below(120));
     const bodyBytes = Uint8Array.from({ length }, (_, at) => 1 + ((sequence * 7 + at) % 250));
     const headerBytes = new TextEncoder().encode(random.isOne(4) ? "NATS/1.0\r\nA: b\r\n\r\n" : "");
     this.#lastTimeMicros += random.below(1000);
@@ -180,9 +184,13 @@ export class StoreStage {
     if (store.failure !== null) {
       return;
     }
+    const { minBodyBytes = 0 } = this.#variety;
     const firstSequence = store.state.lastSequence + 1;
     const firstMicros = this.#lastTimeMicros + random.below(1000);
-    const lengths = Array.from({ length: 1 + random.below(20) }, () => random.below(200));
+    const lengths = Array.from(
+      { length: 1 + random.below(20) },
+      () => minBodyBytes + random.below(200),
+    );
     const subject = `s.${random.below(6)}`;
     const select = (index: number): NewMessage => {
       const sequence = firstSequence + index;
@@ -260,6 +268,22 @@ export class StoreStage {
     // After a read error, some of the messages remain.
     const { firstSequence } = state;
     this.#noteRemoved((at) => at < first && at < firstSequence);
+  }
+
+  /** Removes the messages of one subject from a range, as a step of a large purge does. */
+  removeMatching(): void {
+    const { random, store } = this;
+    const { firstSequence, lastSequence } = store.state;
+    const subject = `s.${random.below(6)}`;
+    const from = firstSequence + random.below(1 + ((lastSequence - firstSequence) >> 1));
+    const expected = [...this.#readAll()].filter(([, text]) => text.startsWith(`${subject} `));
+    const removed: number[] = [];
+    const end = store.removeMatching?.(SubjectFilter.of(subject), from, lastSequence + 1, (at) =>
+      removed.push(at),
+    );
+    const isInRange = (at: number): boolean => at >= from && at < (end ?? 0);
+    expect(removed).toEqual(expected.map(([at]) => at).filter(isInRange));
+    this.#noteRemoved((at) => removed.includes(at));
   }
 
   removeAll(): void {

@@ -382,6 +382,15 @@ export class FileStore implements MessageStore {
     this.#removal.prepare(below);
   }
 
+  loadHeads(from: number, view: MessageView): number {
+    return this.#records.loadHeads(from, view);
+  }
+
+  endOfBytes(maxBytes: number, below: number): number {
+    const isLocal = this.#records.tierOf(this.state.firstSequence) === null;
+    return isLocal ? this.#removal.endOfBytes(maxBytes, below) : this.state.firstSequence;
+  }
+
   beginRemovals(): void {
     this.#firstBeforeRemovals = this.state.firstSequence;
   }

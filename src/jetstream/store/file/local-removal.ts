@@ -11,7 +11,7 @@ import {
   recordOverhead,
 } from "../../../storage/log/record.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
-import { RecordHead } from "../../../storage/segment/head-page.ts";
+import { type HeadPage, RecordHead } from "../../../storage/segment/head-page.ts";
 import { type MessageIndex, unknownNeighbour } from "../index/message-index.ts";
 import { fillViewFromHead, sequenceBack } from "../index/record-view.ts";
 import { maxBatchMessages, maxBatchSpan, RemovalBatch } from "../index/removal-batch.ts";
@@ -25,6 +25,8 @@ import type { LostList } from "./lost-list.ts";
 const maxHeadsAhead = maxBatchMessages;
 /** The share of gaps is taken from at least this many sequences. */
 const minSampledSequences = 64;
+/** A shorter range costs less to read than a page of stored heads. */
+const minLoadedSequences = 256;
 
 const readHead: RecordHead = new RecordHead();
 const view: MessageView = new MessageView();
@@ -39,7 +41,9 @@ export interface LocalRemovalDeps {
 
 export class LocalRemoval {
   readonly #deps: LocalRemovalDeps;
-  /** The block that `#collect` is reading, and the offset of its next record. */
+  /** The page of heads that the current walk is reading. */
+  #page: HeadPage | null = null;
+  /** The block that the current walk is reading, and the offset of its next record. */
   #block: Block | null = null;
   #at = 0;
 
@@ -93,6 +97,27 @@ export class LocalRemoval {
       log.uncount(sequence, this.#unindex(head));
     }
     return true;
+  }
+
+  /** See `MessageStore.endOfBytes`. */
+  endOfBytes(maxBytes: number, below: number): number {
+    const { index, log } = this.#deps;
+    let sequence = index.state.firstSequence;
+    const segment = log.list.segmentOf(sequence);
+    // A record is longer than the cost of its message.
+    if (segment !== null && segment.liveBytes <= maxBytes) {
+      return Math.min(below, segment.lastSequence + 1);
+    }
+    this.prepare(below);
+    for (let left = maxBytes; sequence < below; sequence = index.nextPresent(sequence + 1)) {
+      const head = this.#headOf(sequence, true);
+      left -= head === null ? Number.POSITIVE_INFINITY : this.#costOf(head);
+      if (left < 0) {
+        break;
+      }
+    }
+    this.#endWalk();
+    return Math.min(below, sequence);
   }
 
   /** Whether the messages can be removed in batches, which skip the checks for lost ones. */
@@ -149,25 +174,47 @@ export class LocalRemoval {
    * which it has stopped.
    */
   #collect(batch: RemovalBatch, from: number, below: number): number {
-    const { index, cost } = this.#deps;
+    const { index } = this.#deps;
     const end = Math.min(below, from + maxBatchSpan, index.state.lastSequence + 1);
+    const isLong = end - from >= minLoadedSequences;
     const { reportsRemovals } = index;
     let sequence = from;
     for (; sequence < end && !batch.isFull; sequence = index.nextPresent(sequence + 1)) {
-      const head = this.#nextInBlock(sequence) ?? this.#find(sequence);
+      const head = this.#headOf(sequence, isLong);
       if (head === null) {
         break;
       }
-      const { length, subjectLength, headerLength } = head;
-      const bodyLength = (length - recordOverhead - subjectLength - headerLength) | 0;
-      const bytes = messageCost(cost, subjectLength, headerLength, bodyLength) | 0;
-      if (batch.add(head, bytes, length) && reportsRemovals) {
+      const isShared = isLong && this.#page !== null;
+      if (batch.add(head, this.#costOf(head), head.length, isShared) && reportsRemovals) {
         fillViewFromHead(view, head);
         index.willRemove(view);
       }
     }
-    this.#block = null;
+    this.#endWalk();
     return sequence;
+  }
+
+  #costOf({ length, subjectLength, headerLength }: RecordHead): number {
+    const bodyLength = (length - recordOverhead - subjectLength - headerLength) | 0;
+    return messageCost(this.#deps.cost, subjectLength, headerLength, bodyLength) | 0;
+  }
+
+  /**
+   * Continues a walk over ascending sequences, which `#endWalk` must end. Returns null if the
+   * record is missing or cannot be read.
+   */
+  #headOf(sequence: number, loadsHeads: boolean): RecordHead | null {
+    const page = this.#page;
+    if (page !== null && sequence < page.end && page.find(sequence, readHead)) {
+      return readHead;
+    }
+    this.#page = null;
+    return this.#nextInBlock(sequence) ?? this.#find(sequence, loadsHeads);
+  }
+
+  #endWalk(): void {
+    this.#page = null;
+    this.#block = null;
   }
 
   /** Returns null unless the message is in the rest of the block that `#find` has read. */
@@ -185,11 +232,15 @@ export class LocalRemoval {
     return null;
   }
 
-  /** Returns null if the record is missing or cannot be read. */
-  #find(sequence: number): RecordHead | null {
+  #find(sequence: number, loadsHeads: boolean): RecordHead | null {
     const { log, readErrors } = this.#deps;
-    const kept = log.list.reader.heads.find(sequence);
+    const { heads } = log.list.reader;
+    if (loadsHeads && heads.find(sequence) === null) {
+      log.list.loadUncachedHeads(sequence);
+    }
+    const kept = heads.find(sequence);
     if (kept !== null) {
+      this.#page = heads.pageOf(sequence);
       return kept;
     }
     try {

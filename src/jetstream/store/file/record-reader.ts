@@ -130,6 +130,17 @@ export class RecordReader {
     return this.tierOf(from) === null ? new RecordPass(borrow) : null;
   }
 
+  /** See `MessageStore.loadHeads`. */
+  loadHeads(from: number, view: MessageView): number {
+    const { list } = this.#log;
+    const segment = this.tierOf(from) === null ? list.segmentOf(from) : null;
+    try {
+      return segment === null ? from : list.reader.loadHeads(segment, from, view.coldMode);
+    } catch (failure) {
+      throw this.#unreadable(failure, from, view);
+    }
+  }
+
   backLink(subject: TextBytes, sequence: number): number {
     const tier = this.tierOf(sequence);
     if (tier !== null) {

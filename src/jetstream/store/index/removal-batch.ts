@@ -11,6 +11,7 @@ export const maxBatchSpan: number = 1 << 30;
 const maxSubjectBytes = 192 * 1024;
 const longestSubjectBytes = 0xffff;
 const tableMask = 2 * maxBatchMessages - 1;
+const recentMask = 4096 - 1;
 /** A batch also ends after this many collisions, which subjects can be chosen to cause. */
 const maxCollisions = 4 * maxBatchMessages;
 
@@ -52,6 +53,9 @@ export class RemovalBatch {
   readonly #offsets: Int32Array = new Int32Array(maxBatchMessages);
   readonly #costs: Int32Array = new Int32Array(maxBatchMessages);
   readonly #lengths: Int32Array = new Int32Array(maxBatchMessages);
+  /** Pairs of a subject's start in `#sharedBytes` and the offset of its words. */
+  readonly #recent: Int32Array = new Int32Array(2 * (recentMask + 1));
+  #sharedBytes: Uint8Array | null = null;
   readonly #run: SubjectRun = new SubjectRun();
   #matcher: SubjectFilter | null = null;
   #from = 0;
@@ -77,12 +81,15 @@ export class RemovalBatch {
 
   /**
    * Must be called for every message of the range, in order. Returns whether the message is to be
-   * removed.
+   * removed. `isShared` means that other messages refer to the same bytes of the subject, as in a
+   * page of heads, and that these do not change.
    */
-  add(message: BatchedMessage, cost: number, recordLength = 0): boolean {
+  add(message: BatchedMessage, cost: number, recordLength = 0, isShared = false): boolean {
     const { sequence, expiresMicros, bytes, subjectStart, subjectLength } = message;
     const subjects = this.#subjects;
-    const at = this.#subjectAt(bytes, subjectStart | 0, subjectLength | 0);
+    const at = isShared
+      ? this.#sharedSubjectAt(bytes, subjectStart | 0, subjectLength | 0)
+      : this.#subjectAt(bytes, subjectStart | 0, subjectLength | 0);
     const count = (subjects[at + word.count] ?? 0) | 0;
     this.#examined++;
     if (count === unwanted) {
@@ -140,6 +147,7 @@ export class RemovalBatch {
       this.#table[this.#subjects[at + word.position] ?? 0] = 0;
     }
     this.#matcher = matcher;
+    this.#sharedBytes = null;
     this.#from = from;
     this.#examined = 0;
     this.#collisions = 0;
@@ -147,6 +155,21 @@ export class RemovalBatch {
     this.#bytesEnd = 0;
     this.size = 0;
     this.expiring = 0;
+  }
+
+  /** Like `#subjectAt`, but hashes each shared subject once. */
+  #sharedSubjectAt(bytes: Uint8Array, start: number, length: number): number {
+    if (bytes !== this.#sharedBytes) {
+      this.#sharedBytes = bytes;
+      this.#recent.fill(-1);
+    }
+    const recent = this.#recent;
+    const slot = 2 * ((start >> 2) & recentMask);
+    if (recent[slot] !== start) {
+      recent[slot] = start;
+      recent[slot + 1] = this.#subjectAt(bytes, start, length);
+    }
+    return (recent[slot + 1] ?? 0) | 0;
   }
 
   /** Returns the offset of the subject's words, and adds the subject if it is new. */

@@ -16,6 +16,7 @@ import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import type { BatchEntry, Removed, StreamEntry } from "../stream-entry.ts";
+import type { StreamListener } from "../stream-listener.ts";
 import type { RetentionView } from "../stream-view.ts";
 import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
 import { type LimitRemovals, type StreamLimit, streamLimit } from "./limit-removals.ts";
@@ -41,7 +42,7 @@ export interface LimitPlannerDeps {
   readonly limitRemovals: LimitRemovals;
   /** False once nothing can be removed any more. */
   readonly isAlive: () => boolean;
-  readonly hasListeners: () => boolean;
+  readonly listeners: () => readonly StreamListener[];
   /**
    * A read failed, so the stream may still exceed its limits: `enforce` should be called again
    * later.
@@ -186,12 +187,13 @@ export class LimitPlanner {
       this.#findSubjectsOver();
     }
     this.#isUnreadable = false;
-    if (this.#evictRange()) {
+    // After a failed read, evicting the next message reports it.
+    if (attemptRead(() => this.#evictRange()) === true) {
       return true;
     }
     this.#scanSubjects();
     const maxCost = this.#store.search.cost + maxStepCost;
-    let left = maxRemovalsPerStep - this.#evictOldest(null, maxRemovalsPerStep);
+    let left = maxRemovalsPerStep - this.#evictOldest(null, maxRemovalsPerStep, maxRemovalsPerStep);
     left = this.#evictInOrder(left, maxCost);
     while (left > 0 && !this.#isUnreadable) {
       const subject = this.#subjectsOver.at(-1);
@@ -210,41 +212,54 @@ export class LimitPlanner {
   }
 
   /**
-   * Removes a range of the messages beyond `max_msgs`, unless something must follow each of them.
-   * Other replicas may have messages that this one has lost. Returns whether it has proposed one.
+   * Removes a range of the messages beyond `max_msgs` or `max_bytes`, unless something must follow
+   * each of them. Other replicas may have messages that this one has lost. Returns whether it has
+   * proposed one. Throws UnreadableError.
    */
   #evictRange(): boolean {
     const [store, config] = [this.#store, this.#config];
-    const { messages, firstSequence, lastSequence } = store.state;
-    const count = Math.min(
-      messages - config.maxMessages,
-      rangeMessages(store.state, config, 0, true),
-    );
-    const isPlain = !config.allowSchedules && !this.#deps.hasListeners() && store.lost === null;
-    const isLimited = config.discard === "old" && config.maxMessages > 0;
-    if (
-      !isLimited ||
-      count <= maxRemovalsPerStep ||
-      !isPlain ||
-      this.#committer.inFlight !== null
-    ) {
+    const isPlain = !config.allowSchedules && store.lost === null;
+    const limit = isPlain ? this.#exceededLimit : null;
+    if (limit === null) {
       return false;
     }
-    const below = endOfCached(
-      store,
-      firstSequence,
-      endOfRange(store, firstSequence, count, lastSequence),
-    );
+    const listeners = this.#deps.listeners();
+    const { firstSequence } = this.#view;
+    const end = this.#endOfExcess(limit, listeners.length);
+    const count = store.index.countBetween(firstSequence, end - 1);
+    // A consumer derives its missed messages from its count before and after the range.
+    if (count <= maxRemovalsPerStep || listeners.some(({ backlog }) => backlog?.isCounting)) {
+      return false;
+    }
+    const below = endOfCached(store, firstSequence, end);
+    this.#deps.limitRemovals.willEvict(firstSequence, limit, below - 1);
     const removed = this.#committer.propose({
       kind: "purge",
       filter: "",
       below,
-      isFew: true,
+      isFew: listeners.length === 0,
       isEviction: true,
     });
     this.#deps.changes.countRange(count);
-    // After a failure, evicting the next message reports it.
     return removed !== "unavailable" && store.failure === null;
+  }
+
+  /**
+   * Returns the end of one step's worth of the oldest stored messages, which all exceed the limit.
+   * Removals in flight make it earlier than necessary.
+   */
+  #endOfExcess(limit: StreamLimit, listenerCount: number): number {
+    const [store, config] = [this.#store, this.#config];
+    const { messages, bytes } = this.#view;
+    const { firstSequence, lastSequence } = store.state;
+    const maxCount = rangeMessages(store.state, config, listenerCount, true);
+    if (limit === streamLimit.maxMessages) {
+      const count = Math.min(maxCount, messages - config.maxMessages);
+      return endOfRange(store, firstSequence, count, lastSequence);
+    }
+    const end = endOfRange(store, firstSequence, maxCount, lastSequence);
+    const excess = bytes - config.maxBytes;
+    return store.endOfBytes?.(excess, endOfCached(store, firstSequence, end)) ?? firstSequence;
   }
 
   /**

@@ -35,14 +35,14 @@ export class LimitRemovals {
     this.#store = store;
   }
 
-  /** Call this before the stream's oldest message is evicted. */
-  willEvict(sequence: number, limit: StreamLimit): void {
+  /** Call this before the stream's oldest messages, up to `last`, are evicted. */
+  willEvict(sequence: number, limit: StreamLimit, last: number = sequence): void {
     if (sequence !== this.#last + 1 || limit !== this.#limit) {
       this.#endRange(sequence);
       this.#first = sequence;
       this.#limit = limit;
     }
-    this.#last = sequence;
+    this.#last = last;
   }
 
   #endRange(next: number): void {
@@ -109,8 +109,11 @@ export class LimitRemovals {
     return this.#aged.size > 0 && this.#aged.has(sequence) ? streamLimit.maxAge : null;
   }
 
-  /** Whether a bulk removal of the messages below this sequence removes only expired ones. */
-  isExpiry(below: number): boolean {
-    return below <= this.#agedBelow;
+  /** Like `limitOf`, for a bulk removal of the messages below this sequence. */
+  limitBelow(below: number, isEviction: boolean): StreamLimit | null {
+    if (isEviction) {
+      return this.limitOf(below - 1);
+    }
+    return below <= this.#agedBelow ? streamLimit.maxAge : null;
   }
 }

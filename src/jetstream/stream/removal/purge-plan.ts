@@ -111,8 +111,8 @@ export function* cutBehind(
 }
 
 /**
- * Reads about one message of each block in the range, so that its removal will not wait for the
- * disk. It pauses only at cold records.
+ * Loads the range's stored heads, or else reads about one message of each block, so that its
+ * removal will not wait for the disk. It pauses only at cold records.
  */
 export function* loadRange(store: MessageStore, from: number, below: number): Gradual<void> {
   if (store.removalLoads === undefined) {
@@ -122,6 +122,11 @@ export function* loadRange(store: MessageStore, from: number, below: number): Gr
   const view = store.search.stepView;
   for (let next = from; next < below;) {
     try {
+      const loadedBelow = store.loadHeads?.(next, view) ?? next;
+      if (loadedBelow > next) {
+        next = loadedBelow;
+        continue;
+      }
       if (!store.describeNext(SubjectFilter.all, next, view, below - 1)) {
         return;
       }
@@ -132,6 +137,19 @@ export function* loadRange(store: MessageStore, from: number, below: number): Gr
       next = view.sequence + Math.max(1, Math.floor(following));
     } catch (failure) {
       next = Math.max(next, coldSequence(failure, view));
+      yield;
+    }
+  }
+}
+
+/** Returns whether the sequence has a stored head. It pauses only while that is being loaded. */
+export function* hasStoredHead(store: MessageStore, sequence: number): Gradual<boolean> {
+  const view = store.search.stepView;
+  for (;;) {
+    try {
+      return (store.loadHeads?.(sequence, view) ?? sequence) > sequence;
+    } catch (failure) {
+      coldSequence(failure, view);
       yield;
     }
   }

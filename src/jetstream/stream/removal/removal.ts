@@ -13,7 +13,7 @@ import type { RemovedIds } from "../publish/removed-ids.ts";
 import type { ScheduleTable } from "../schedule/schedule-table.ts";
 import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "../stream-entry.ts";
 import type { StreamListener } from "../stream-listener.ts";
-import type { LimitRemovals, StreamLimit } from "./limit-removals.ts";
+import { type LimitRemovals, type StreamLimit, streamLimit } from "./limit-removals.ts";
 
 /**
  * Up to this many removals are reported to listeners individually. More are reported as one purge.
@@ -91,8 +91,9 @@ export class Removal {
    */
   purge(filter: string, below: number, isFew: boolean, isEviction = false): Removed {
     const { messages } = this.#store.state;
-    const isExpiry = !isFew && isAll(filter) && this.#limitRemovals.isExpiry(below);
-    const expiring = isExpiry ? [...this.#groups.listeners()] : noListeners;
+    const isBulk = !isFew && isAll(filter);
+    const limit = isBulk ? this.#limitRemovals.limitBelow(below, isEviction) : null;
+    const expiring = limit === null ? noListeners : [...this.#groups.listeners()];
     for (const listener of expiring) {
       listener.onExpiring?.(below);
     }
@@ -106,7 +107,7 @@ export class Removal {
     } finally {
       this.#isPurging = false;
       for (const listener of expiring) {
-        listener.onExpired?.(below);
+        listener.onExpired?.(below, limit ?? streamLimit.maxAge);
       }
     }
   }

@@ -19,7 +19,7 @@ import { stepWith } from "../scans.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "../stream-access.ts";
 import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "../stream-entry.ts";
 import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
-import { type Cut, cutBehind, firstKept, loadRange } from "./purge-plan.ts";
+import { type Cut, cutBehind, firstKept, hasStoredHead, loadRange } from "./purge-plan.ts";
 
 export interface RemovalTarget {
   readonly store: MessageStore;
@@ -54,6 +54,11 @@ const loggingCost = 32;
  * searching them first. Gaps count, because the store also passes over removed records.
  */
 const denseShare = 16;
+/**
+ * The same share for ranges with stored heads. Passing this many heads costs as much as reading the
+ * block of one match.
+ */
+const headsShare = 256;
 
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
 
@@ -202,8 +207,11 @@ class WidePurge {
   readonly #request: PurgeRequest;
   readonly #target: RemovalTarget;
   readonly #entryCost: number;
-  /** Whether many of the last range's messages have matched. */
+  /**
+   * Whether many of the last range's messages have matched, or stored heads make that irrelevant.
+   */
   #isDense = false;
+  #usesHeads = false;
   #cachedMatches: Disposable | null = null;
   #steps: Gradual<void> | null = null;
   #hasProposed = false;
@@ -327,10 +335,31 @@ class WidePurge {
     }
   }
 
+  /** Passing the stream's stored heads may cost less than listing and reading the matches. */
+  *#chooseSearch(): Gradual<void> {
+    const [store, wanted] = [this.#store, this.#wanted];
+    const { firstSequence, lastSequence, messages } = store.state;
+    this.#usesHeads =
+      !wanted.isAll &&
+      (yield* hasStoredHead(store, Math.floor((firstSequence + lastSequence) / 2))) &&
+      (yield* store.search.count(wanted, 1)) * headsShare >= messages;
+    if (!this.#usesHeads || this.#request.keep > 0) {
+      yield* this.#cacheMatches();
+    }
+  }
+
+  /** Returns the next match, or the next message if the ranges need no search. */
+  *#nextStart(from: number, limit: number): Gradual<number> {
+    this.#isDense ||= this.#usesHeads;
+    return this.#usesHeads
+      ? this.#store.nextPresent(from)
+      : yield* this.#store.search.seekNext(this.#wanted, from, limit - 1);
+  }
+
   *#plan(propose: Propose, changes: GradualChanges): Gradual<void> {
     const [store, wanted] = [this.#store, this.#wanted];
     const { keep, sequence, shouldYield } = this.#request;
-    yield* this.#search(this.#cacheMatches());
+    yield* this.#search(this.#chooseSearch());
     // The boundary is a sequence and not a count, because limits and acknowledgements keep removing
     // messages.
     const limit = yield* this.#search(firstKept(store, wanted, keep, sequence));
@@ -342,7 +371,7 @@ class WidePurge {
         this.restBelow = limit;
         return;
       }
-      const from = yield* this.#search(store.search.seekNext(wanted, next, limit - 1));
+      const from = yield* this.#search(this.#nextStart(next, limit));
       if (from >= limit) {
         return;
       }
