@@ -20,6 +20,7 @@ import {
 } from "../../formats/json-kinds.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson, consumerConfigKind } from "../consumer/config/consumer-config-json.ts";
+import { keyOrderOf } from "../consumer/config/key-order-config.ts";
 import type { BackedUpPending, ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import { maxBackloggedSetBytes } from "../consumer/state/order-state.ts";
 import { BackupError } from "./backup-error.ts";
@@ -38,9 +39,9 @@ export interface ConsumerRecord {
 
 /**
  * nats-server's format has no backlogged messages. A consumer that has any gets an additional
- * `midge_state` with the exact state. nats-server ignores that, and also `midge_tracked_from`,
- * which only the consumer of a work queue has, and `midge_initial_up_to`, which a
- * `last_per_subject` consumer has until it has delivered its initial messages.
+ * `midge_state` or `midge_fair_state` with the exact state. nats-server ignores that, and also
+ * `midge_tracked_from`, which only the consumer of a work queue has, and `midge_initial_up_to`,
+ * which a `last_per_subject` consumer has until it has delivered its initial messages.
  */
 export function* consumerRecordParts(
   { config, state }: ConsumerRecord,
@@ -49,7 +50,7 @@ export function* consumerRecordParts(
   // The set belongs to the consumer, so it is read before the first pause.
   const { backlogged } = state;
   const heldBack = backlogged?.size ? backlogged.dump().toBase64() : undefined;
-  const standard = withoutBacklogged(state);
+  const standard = withoutBacklogged(state, config);
   const others = goJson({
     config: consumerConfigJson(config),
     midge_tracked_from: isOfQueue ? state.trackedFrom : undefined,
@@ -59,7 +60,10 @@ export function* consumerRecordParts(
   const parts = [utf8Bytes(others.slice(0, -1))];
   yield* writeState(parts, "state", standard);
   if (heldBack !== undefined) {
-    yield* writeState(parts, "midge_state", state);
+    // For any other consumer, release 2.0 would take the position in `midge_state`, but drop the
+    // backlog.
+    const keepsBacklog = isOfQueue || keyOrderOf(config)?.isStrict === true;
+    yield* writeState(parts, keepsBacklog ? "midge_state" : "midge_fair_state", state);
   }
   parts.push(utf8Bytes("}"));
   return parts;
@@ -71,15 +75,17 @@ export function consumerRecordJson(record: ConsumerRecord, isOfQueue = false): U
 }
 
 /**
- * Lists the backlogged messages as pending. If there are too many, delivery restarts at the ack
- * floor instead.
+ * Lists the backlogged messages as pending. If there are too many, or a pending message is never
+ * delivered again, delivery restarts at the ack floor instead.
  */
-function withoutBacklogged(state: ConsumerBackup): ConsumerBackup {
+function withoutBacklogged(state: ConsumerBackup, { maxDeliver }: ConsumerConfig): ConsumerBackup {
   const { backlogged, deliveredStream, deliveredConsumer, floorStream, floorConsumer } = state;
   if (backlogged === undefined) {
     return state;
   }
-  if (backlogged.countBetween(0, deliveredStream) > maxBackloggedAsPending) {
+  if (
+    backlogged.countBetween(0, deliveredStream) > (maxDeliver === 1 ? 0 : maxBackloggedAsPending)
+  ) {
     const delivered = { deliveredStream: floorStream, deliveredConsumer: floorConsumer };
     return { ...state, ...delivered, pending: [], redelivered: new Map() };
   }
@@ -166,6 +172,7 @@ const recordKind = shape("server.SnapshotConsumerState", {
   config: consumerConfigKind,
   state: stateKind,
   midge_state: maybe(stateKind),
+  midge_fair_state: maybe(stateKind),
   midge_held_back: plainText,
   midge_tracked_from: sequence,
   midge_initial_up_to: sequence,
@@ -184,7 +191,8 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
       throw new BackupError(`consumer "${name}" is missing ${part}`);
     }
   }
-  const { config, midge_state: exact, midge_held_back: backlogged } = decoded.value;
+  const { config, midge_held_back: backlogged } = decoded.value;
+  const exact = decoded.value.midge_state ?? decoded.value.midge_fair_state;
   const state = exact ?? decoded.value.state;
   const resume =
     config.deliverPolicy === "last_per_subject" ? decoded.value.midge_initial_up_to : 0;

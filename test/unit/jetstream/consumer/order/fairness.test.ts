@@ -2,6 +2,8 @@
 // reports.
 
 import { describe, expect, test } from "bun:test";
+import { utf8Text } from "../../../../../src/base/bytes.ts";
+import { consumerRecordJson } from "../../../../../src/jetstream/backup/consumer-record.ts";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { fairStatusJson } from "../../../../../src/jetstream/consumer/order/fair-status.ts";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
@@ -248,5 +250,28 @@ describe("status", () => {
       ],
     });
     expect(queue.drain()).toEqual([1, 40_000, 40_001, 40_002, 40_003]);
+  });
+});
+
+describe("a backup, as a server without fairness reads it", () => {
+  function recordOf(queue: Queue, isOfQueue = false): unknown {
+    const { consumer } = queue.rig;
+    const record = { config: consumer.config, state: consumer.backup(4) };
+    return JSON.parse(utf8Text(consumerRecordJson(record, isOfQueue)));
+  }
+
+  test.each([fair, null])("lists the passed jobs as pending, without midge_state (%o)", (next) => {
+    const queue = new Queue().publish("aaab");
+    queue.work(2);
+    const record = recordOf(queue.update({ metadata: next }));
+    expect(record).toMatchObject({ state: { pending: { 2: {}, 3: {} } }, midge_fair_state: {} });
+    expect(record).not.toHaveProperty("midge_state");
+    expect(recordOf(queue, true)).toHaveProperty("midge_state");
+  });
+
+  test("restarts at the ack floor if a pending job would never be delivered", () => {
+    const queue = new Queue({ maxDeliver: 1 }).publish("aaab");
+    queue.work(2);
+    expect(recordOf(queue)).toMatchObject({ state: { delivered: { stream_seq: 1 } } });
   });
 });
