@@ -222,7 +222,7 @@ const table = {
   key_order_limit: {
     account: "asset",
     alert: "MidgeConsumerStuck",
-    meaning: "A key-ordered consumer that has reached a limit.",
+    meaning: "A key-ordered or fair consumer that has reached a limit.",
   },
   mqtt_drops: {
     account: "named",

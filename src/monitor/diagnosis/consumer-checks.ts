@@ -69,6 +69,8 @@ export interface ConsumerSample {
   readonly sizeProblem?: string;
   /** Absent or null unless the consumer orders by key. */
   readonly keyOrder?: KeyOrderStatus | null;
+  /** Describes the limit that a fair consumer has reached. Absent or "" if there is none. */
+  readonly fairLimit?: string;
   /** The messages missed in the last hour. Absent if the consumer may miss messages. */
   readonly missed?: MissedCounts;
   /** Absent or null unless its oldest unfinished message has used `nearRemoval` of a limit. */
@@ -159,6 +161,14 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
   yield* limitProblemsOf(consumer);
   if (consumer.keyOrder) {
     yield* keyOrderProblemsOf(consumer.keyOrder, settings);
+  } else if (consumer.fairLimit) {
+    yield {
+      check: "key_order_limit",
+      severity: "error",
+      problem: `later messages wait because fairness has reached a limit: ${consumer.fairLimit}`,
+      advice:
+        "add workers, purge the keys that consumer info lists, or choose a key with fewer values",
+    };
   }
 }
 

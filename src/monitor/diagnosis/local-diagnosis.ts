@@ -464,6 +464,7 @@ function consumerSample(
     deadLetterProblem: status.deadLetters?.problem ?? "",
     sizeProblem: consumer.sizeProblem ?? "",
     keyOrder: status.keyOrder ?? null,
+    fairLimit: status.fair?.limit ?? "",
   };
 }
 

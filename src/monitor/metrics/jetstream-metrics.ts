@@ -461,6 +461,35 @@ const keyOrderColumns: Columns<KeyOrderStatus> = {
   ],
 };
 
+const fairColumns: Columns<ConsumerRow> = {
+  waiting_keys: ["Keys with undelivered messages", ({ fair }) => fair?.waitingKeys ?? null],
+  limit_reached: [
+    "1 while a limit of fairness makes later messages wait",
+    ({ fair }) => (fair ? Number(fair.limit !== "") : null),
+  ],
+};
+
+/** The monitoring port belongs to no account, so a key's label is its rank and never its text. */
+interface TopKeyRow {
+  readonly waiting: number;
+  readonly inFlight: number;
+  readonly labels: Labels;
+}
+
+const topKeyColumns: Columns<TopKeyRow> = {
+  waiting_messages: ["Undelivered messages of the key with this rank", (one) => one.waiting],
+  in_flight_messages: ["Unacknowledged messages of the key with this rank", (one) => one.inFlight],
+};
+
+function topKeyRows(row: ConsumerRow): readonly TopKeyRow[] {
+  const labels = consumerLabels(row);
+  return (row.fair?.topKeys ?? []).map(({ waiting, inFlight }, at) => ({
+    waiting,
+    inFlight,
+    labels: `${labels},${labelled({ rank: String(at + 1) })}`,
+  }));
+}
+
 const extensionColumns: Columns<ConsumerRow> = {
   oldest_unfinished_seconds: [
     "Age of the oldest message that is undelivered or unacknowledged; 0 if there is none",
@@ -497,6 +526,10 @@ function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Genera
   yield* exposition.table("midge_consumer_order_", keyOrderColumns, ordered, ({ row }) =>
     consumerLabels(row),
   );
+  const fair = rows.filter((row) => row.fair && row.of.isLeader);
+  yield* exposition.table("midge_consumer_fair_", fairColumns, fair, consumerLabels);
+  const topKeys = fair.values().flatMap(topKeyRows);
+  yield* exposition.table("midge_consumer_fair_key_", topKeyColumns, topKeys, (one) => one.labels);
 }
 
 function consumerLabels({ consumer, of: { labels, leader, isLeader } }: ConsumerRow): Labels {

@@ -210,3 +210,15 @@ test.each([
   expect(adviceWith(false)).toMatch(advice);
   expect(adviceWith(true)).not.toMatch(advice);
 });
+
+test("a fair consumer that has reached a limit is reported", () => {
+  const sample = {
+    name: "C",
+    oldestPending: null,
+    deadLetterProblem: "",
+    fairLimit: "500000 keys are in use",
+  } as unknown as ConsumerSample;
+  expect([...checkConsumer({ account: "A", name: "S" }, sample, 0)]).toMatchObject([
+    { check: "key_order_limit", problem: expect.stringContaining("500000 keys are in use") },
+  ]);
+});
