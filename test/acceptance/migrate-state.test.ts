@@ -187,6 +187,37 @@ test.each(["limits", "interest", "workqueue"])(
   },
 );
 
+test.each([
+  ["limits", true],
+  ["limits", false],
+  ["workqueue", false],
+])(
+  "a consumer of a %s stream keeps the jobs that fairness has passed (still fair: %p)",
+  async (retention, isFair) => {
+    await addStream(from, "S", { retention });
+    await addConsumer(from, "S", "worker", { metadata: { "midge.fair.key": "subject" } });
+    await publishMany(from, 6, (at) => (at <= 4 ? "S.a" : "S.b"));
+    expect(await consume(from, "S", "worker", "++")).toEqual([1, 5]);
+    if (!isFair) {
+      await addConsumer(from, "S", "worker");
+    }
+    await requireMigrate(from, to, "cutover");
+    expect(await consume(to, "S", "worker", "+++++")).toEqual(isFair ? [2, 6, 3, 4] : [2, 3, 4, 6]);
+  },
+);
+
+test("a target that cannot take the state skips no job that fairness has passed", async () => {
+  using _older = withOlderTarget();
+  await addStream(from, "S");
+  await addConsumer(from, "S", "worker", { metadata: { "midge.fair.key": "subject" } });
+  await publishMany(from, 4, (at) => (at <= 3 ? "S.a" : "S.b"));
+  expect(await consume(from, "S", "worker", "++")).toEqual([1, 4]);
+  await addConsumer(from, "S", "worker");
+  expect(await differences()).toContainEqual(expect.objectContaining({ kind: "repeated_jobs" }));
+  await requireMigrate(from, to, "cutover --allow-duplicates");
+  expect(await consume(to, "S", "worker", "++++")).toEqual([2, 3, 4]);
+});
+
 test("a consumer of the last message of each subject still skips the older ones", async () => {
   await addStream(from, "S");
   for (const key of "abbcc") {

@@ -206,6 +206,42 @@ test.each(["subject", "header:Nats-Msg-Id"])(
   },
 );
 
+test.each([
+  ["subject", 0],
+  ["header:Nats-Msg-Id", count],
+])(
+  "a consumer that is fair by %s reads remote keys, and waits through an outage",
+  async (key, downloaded) => {
+    const world = TierWorld.of(1);
+    await world.cluster.play(async () => {
+      await remoteStream(world);
+      await world.cluster.pause(idleMillis);
+      const waitingKeys = async (): Promise<number> =>
+        JSON.parse(await world.api("CONSUMER.INFO.S.C")).fair.waiting_keys;
+      world.bucket.isDown = true;
+      await createConsumer(world, { ack_policy: "explicit", metadata: { "midge.fair.key": key } });
+      await world.cluster.pause(2000);
+      // Only a header key needs the bucket.
+      expect(await waitingKeys()).toBe(downloaded === 0 ? 3 : 0);
+      world.bucket.isDown = false;
+      await world.cluster.pause(15_000);
+      expect(await waitingKeys()).toBe(downloaded || 3);
+      const bodies: string[] = [];
+      for (const half of [500, count]) {
+        using _ = clientOf(world).subscribe("in", ({ body, reply }) => {
+          bodies.push(body);
+          void clientOf(world).request(reply, "");
+        });
+        clientOf(world).publish("$JS.API.CONSUMER.MSG.NEXT.S.C", "500", "in");
+        await world.until("the messages arrived", () => bodies.length === half);
+        await world.cluster.pause(1000);
+        await world.restartAll();
+      }
+      expect(bodies.sort()).toEqual(numbers(1, count).map(bodyOf).sort());
+    });
+  },
+);
+
 test("a backup of remote messages waits through a short outage, and can be restored", async () => {
   const world = TierWorld.of(1);
   await world.cluster.play(async () => {

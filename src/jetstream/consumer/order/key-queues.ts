@@ -79,6 +79,8 @@ export class KeyQueues {
   readonly #unused: Key[] = [];
   readonly #lists: SequenceLists = new SequenceLists();
   readonly #isFair: boolean;
+  /** Until the lists use this much, they take every message. */
+  readonly #maxListBytes: number;
   /** A key with this many occupants is busy. */
   #capacity: number;
   #turns = 0;
@@ -107,7 +109,13 @@ export class KeyQueues {
   #passAt = 0;
 
   /** Lists may contain sequences that have left `backlogged`. They are skipped. */
-  constructor(backlogged: SequenceSet, capacity = 1, isFair = false) {
+  constructor(
+    backlogged: SequenceSet,
+    capacity = 1,
+    isFair = false,
+    maxListBytes: number = maxFairListBytes,
+  ) {
+    this.#maxListBytes = isFair ? maxListBytes : 0;
     this.#backlogged = backlogged;
     this.#capacity = capacity;
     this.#isFair = isFair;
@@ -368,7 +376,7 @@ export class KeyQueues {
   }
 
   #hasSpace({ listed }: Key): boolean {
-    if (listed === 0 || (this.#isFair && this.#lists.usedBytes < maxFairListBytes)) {
+    if (listed === 0 || this.#lists.usedBytes < this.#maxListBytes) {
       return true;
     }
     const isWithinShare = listed < maxListedPerKey && listed * this.#keys.size < maxListed;

@@ -41,6 +41,7 @@ function accepted({ body }: Received): Reply | null {
 
 export class KeyOrderWorkload implements Workload {
   readonly config: Workload["config"];
+  protected readonly isFair: boolean = false;
   readonly #load: Load;
   readonly #random: SimulatedRandom;
   readonly #cluster: StreamCluster;
@@ -120,6 +121,7 @@ export class KeyOrderWorkload implements Workload {
       max_ack_pending: this.#random.pick([3, 1000]),
       metadata: {
         "midge.order.key": this.#keyKind,
+        ...(this.isFair ? { "midge.fair.key": this.#keyKind } : {}),
         ...(policy === "block" ? { "midge.order.on_failure": "block" } : {}),
         ...(policy === "dead letter" ? { "midge.dead_letter.subject": "dead" } : {}),
       },
@@ -352,6 +354,11 @@ export class KeyOrderWorkload implements Workload {
       this.#violations.push(`at ${millis}, ${violation}`);
     }
   }
+}
+
+/** The ordered keys take turns. */
+export class FairOrderWorkload extends KeyOrderWorkload {
+  protected override readonly isFair: boolean = true;
 }
 
 const deadLetterStream = { name: "DEAD", subjects: ["dead"], retention: "limits" };

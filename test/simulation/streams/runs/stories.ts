@@ -43,6 +43,8 @@ const cycle: readonly AnyStory[] = [
   "caching-orders",
   "cache-loss",
   "partial",
+  "fair",
+  "fair-standalone",
 ];
 
 export function storyOf(seed: number): AnyStory {

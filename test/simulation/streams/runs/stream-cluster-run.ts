@@ -10,7 +10,8 @@ import { BucketWorkload } from "./bucket-workload.ts";
 import { ChurnWorkload } from "./churn-workload.ts";
 import { ClusterFaults, type FaultName } from "./cluster-faults.ts";
 import { checkBusyCatchUp, checkMirror, createMirror } from "./convergence.ts";
-import { KeyOrderWorkload } from "./key-order-workload.ts";
+import { FairWorkload } from "./fair-workload.ts";
+import { FairOrderWorkload, KeyOrderWorkload } from "./key-order-workload.ts";
 import { LinearizableWorkload, UnreplicatedLinearizableWorkload } from "./linearizable-workload.ts";
 import { LogWorkload } from "./log-workload.ts";
 import { QueueWorkload } from "./queue-workload.ts";
@@ -59,6 +60,8 @@ export type Story =
   | "balancing"
   | "keys"
   | "keys-standalone"
+  | "fair"
+  | "fair-standalone"
   | "reads"
   | "reads-unreplicated"
   | "orders"
@@ -161,6 +164,19 @@ export const plots: Readonly<Record<Story, Plot>> = {
   },
   "keys-standalone": {
     workloads: [KeyOrderWorkload],
+    faults: ["leaderCrash"],
+    faultCount: 6,
+    layout: "one",
+  },
+  fair: {
+    workloads: [FairWorkload, FairWorkload, FairWorkload, FairOrderWorkload],
+    faults: [...stalls, "leaderCrash", "leaderCrash", "stepdown", "stepdown", "partition", "scale"],
+    faultCount: 3,
+    layout: "three",
+    hasUnreplicated: true,
+  },
+  "fair-standalone": {
+    workloads: [FairWorkload, FairWorkload, FairWorkload, FairOrderWorkload],
     faults: ["leaderCrash"],
     faultCount: 6,
     layout: "one",
