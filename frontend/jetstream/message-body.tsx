@@ -28,12 +28,12 @@ function RepublishButton({ stream, message: { seq, subject } }: MessageBodyProps
       title="Republish"
       {...republishEffect(settings, seq)}
       run={async (form) => {
-        const { ack } = await asUser<{ ack: PublishAck | null }>("republish", {
-          stream,
-          seq,
-          subject: String(form.get("subject")).trim(),
-          ack: form.get("target") === "stream",
-        });
+        const target = String(form.get("subject")).trim();
+        const { ack } = await asUser<{ ack: PublishAck | null }>(
+          "republish",
+          { stream, seq, subject: target, ack: form.get("target") === "stream" },
+          { kind: "stream", subject: target },
+        );
         return ack === null ? "Published." : storedText(ack);
       }}
     >

@@ -5,7 +5,7 @@ import type { JSX } from "preact";
 import { pathOf } from "../api/http.ts";
 import type { ConsumerInfo, StreamInfo } from "../api/responses.ts";
 import { messagesOf } from "../api/stored-messages.ts";
-import { useFetched } from "../api/use-fetched.ts";
+import { useFetched, useFollowed } from "../api/use-fetched.ts";
 import { usePolled } from "../api/use-polled.ts";
 import { AssetGraphs } from "../jetstream/asset-graphs.tsx";
 import { BlockedKeys, backloggedCount, blockedKeyCount } from "../jetstream/blocked-keys.tsx";
@@ -148,32 +148,49 @@ function Unacknowledged({ account, stream, consumer }: ConsumerProps): JSX.Eleme
   );
 }
 
-function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
+/** `removed` is the number of messages that have left the stream. */
+function Pending({
+  stream,
+  consumer,
+  removed,
+}: ConsumerProps & { readonly removed: number }): JSX.Element {
   const from = consumer.delivered.stream_seq + 1;
   const filters = filtersOf(consumer.config);
   const backlogged = backloggedCount(consumer);
   const wanted = Math.min(pendingListed, consumer.num_pending);
-  const { value, error } = useFetched(`${from} ${wanted} ${filters}`, async () => {
-    const subjects = filters.length === 0 ? [""] : filters;
-    if (subjects.length > maxFilters) {
-      throw new Error(
-        `Messages are not listed for a consumer with more than ${maxFilters} filters.`,
-      );
-    }
-    const pages =
-      wanted === 0
-        ? []
-        : subjects.map((subject) => messagesOf(stream, { subject, from, count: wanted }));
-    return (await Promise.all(pages))
-      .flat()
-      .sort((one, other) => one.seq - other.seq)
-      .slice(0, wanted);
-  });
+  const { value, error } = useFollowed(
+    `${stream} ${filters}`,
+    `${from} ${wanted} ${removed}`,
+    async () => {
+      const subjects = filters.length === 0 ? [""] : filters;
+      if (subjects.length > maxFilters) {
+        throw new Error(
+          `Messages are not listed for a consumer with more than ${maxFilters} filters.`,
+        );
+      }
+      const pages =
+        wanted === 0
+          ? []
+          : subjects.map((subject) => messagesOf(stream, { subject, from, count: wanted }));
+      return (await Promise.all(pages))
+        .flat()
+        .sort((one, other) => one.seq - other.seq)
+        .slice(0, wanted);
+    },
+  );
+  const total = countOrBound(consumer.num_pending, consumer.counting);
+  const isFair = consumer.fair !== undefined;
   return (
     <Panel
       title="Pending messages"
-      note={`the next ${value?.length ?? 0} of ${countOrBound(consumer.num_pending, consumer.counting)}`}
+      note={isFair || value === null ? total : `the next ${value.length} of ${total}`}
     >
+      {isFair && wanted > 0 ? (
+        <p class="quiet">
+          A fair consumer delivers by key instead of in order. Only messages after sequence{" "}
+          {from - 1} are listed.
+        </p>
+      ) : null}
       {backlogged === 0 ? null : (
         <p class="quiet">
           {plural(
@@ -249,6 +266,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
     );
   }
   const props = { account, stream, consumer };
+  const { last_seq: last = 0, messages = 0 } = value.state ?? {};
   const metadata = (consumer.config["metadata"] ?? {}) as Readonly<Record<string, string>>;
   const deadLetterSubject = metadata["midge.dead_letter.subject"] ?? "";
   return (
@@ -268,7 +286,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
         <BlockedKeys {...props} cursor={cursor} />
         {value.history === undefined ? null : <AssetGraphs history={value.history} />}
         <Unacknowledged {...props} />
-        {isOwn ? <Pending {...props} /> : null}
+        {isOwn ? <Pending {...props} removed={last - messages} /> : null}
         {isOwn && deadLetterSubject !== "" ? (
           <ConsumerDeadLetters account={account} subject={deadLetterSubject} />
         ) : null}

@@ -2,7 +2,7 @@
 // long as the tab, and only this page sends it, so other sites cannot use it.
 
 import { useEffect, useState } from "preact/hooks";
-import { HttpError, post, read } from "../api/http.ts";
+import { errorMessage, HttpError, noReply, post, read } from "../api/http.ts";
 import { explained, type Recipient } from "../api/plain-errors.ts";
 
 export interface Session {
@@ -18,7 +18,7 @@ const storageName = "midge-session";
 const logsInAutomatically: boolean = "automaticLogin" in document.documentElement.dataset;
 const unauthorized = 401;
 const changed: EventTarget = new EventTarget();
-/** The stored text is "null" after a session has ended, and missing before the first one. */
+/** The stored text is "null" after a logout, so that a reload does not log in again. */
 const stored: string | null = sessionStorage.getItem(storageName);
 let login = JSON.parse(stored ?? "null") as Login | null;
 /** Outlasts the renewal of an automatic login, so that the pages keep their state. */
@@ -27,7 +27,11 @@ let renewal: Promise<void> | null = null;
 
 function storeSession(next: Login | null, shown: Session | null = next): void {
   [login, current] = [next, shown];
-  sessionStorage.setItem(storageName, JSON.stringify(next));
+  if (next === null) {
+    sessionStorage.removeItem(storageName);
+  } else {
+    sessionStorage.setItem(storageName, JSON.stringify(next));
+  }
   changed.dispatchEvent(new Event("change"));
 }
 
@@ -70,7 +74,7 @@ function isUnauthorized(failure: unknown): boolean {
 /** Replaces a session that has ended, for example in a restart. Rejects if that may work later. */
 async function renew(ended: Login | null): Promise<void> {
   const next = await newLogin("", () => ({})).catch((failure: unknown) =>
-    isUnauthorized(failure) ? null : Promise.reject(failure),
+    isUnauthorized(failure) ? null : Promise.reject(new HttpError(noReply, errorMessage(failure))),
   );
   if (login === ended) {
     storeSession(next, next?.account === current?.account ? current : next);
@@ -85,6 +89,7 @@ if (logsInAutomatically && stored === null) {
 export async function logOut(): Promise<void> {
   const session = login?.session ?? "";
   storeSession(null);
+  sessionStorage.setItem(storageName, "null");
   changed.dispatchEvent(new Event("logout"));
   await post("dashboard/logout", {}, session);
 }
@@ -204,9 +209,7 @@ export function exchange(
   return asUser(
     "request",
     { subject, data: toBase64(data), reply: false, ...options },
-    subject.startsWith("$JS.API.")
-      ? jetStream
-      : { kind: options.ack ? "stream" : "client", subject },
+    subject.startsWith("$JS.") ? jetStream : { kind: options.ack ? "stream" : "client", subject },
   );
 }
 

@@ -57,6 +57,8 @@ describe("streams", () => {
     };
     expect(await names("")).toEqual(["A", "B", "C"]);
     expect(await names("sort=messages")).toEqual(["B", "C", "A"]);
+    expect(await names("sort=-messages")).toEqual(["A", "C", "B"]);
+    expect(await names("sort=-name&limit=2")).toEqual(["C", "B"]);
     expect(await names("sort=messages&offset=1&limit=1")).toEqual(["C"]);
     expect(await names("search=b")).toEqual(["B"]);
     expect(await names("account=other")).toEqual([]);

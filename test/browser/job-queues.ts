@@ -47,6 +47,7 @@ async function checkWaitingKeys(place: Workplace): Promise<void> {
     .filter({ hasText: /flooder\s*299\s*1/ })
     .waitFor();
   ensure((await panel.getByRole("row").count()) === 11, "it does not list ten keys");
+  await page.getByText("delivers by key instead of in order").waitFor();
   await checks.screenshotBothWidths(page, "waiting-keys");
   await using visitor = await checks.open(place.url, 390, refusals);
   await goTo(visitor, hash);

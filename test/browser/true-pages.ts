@@ -81,6 +81,13 @@ async function checkMessages({
   await listed(page, "11,10,9,8,7,6,5,4,3,2,1");
   await manager.streams.purge("NEWS", { filter: "news.b" });
   await listed(page, "11,8,7,6,5,4,2,1");
+
+  await fill(connection, "news.c", 12);
+  await manager.consumers.add("NEWS", { durable_name: "c", ack_policy: "explicit" });
+  await goTo(page, `#/stream/${account}/NEWS/c`);
+  await listed(page, "1,2,4,5,6,7,8,11,12,13");
+  await manager.streams.purge("NEWS", { filter: "news.a" });
+  await listed(page, "11,12,13,14,15,16,17,18,19,20");
 }
 
 async function checkLastPage({ connection, manager, page, account }: Workplace): Promise<void> {
@@ -169,7 +176,7 @@ async function checkOverview({ checks, page }: Workplace): Promise<void> {
   await goTo(page, "#/");
   await page.getByRole("heading", { name: "Your account on this server" }).waitFor();
   await page.locator(".metric", { hasText: "Messages in" }).waitFor();
-  await panelOf(page, "Servers").waitFor();
+  await page.getByRole("region", { name: "Servers" }).waitFor();
   const text = await page.locator("main").innerText();
   ensure(!/Memory|CPU|Stored|Last hour/.test(text), "it shows the totals of the server");
   await checks.screenshotBothWidths(page, "account-overview");

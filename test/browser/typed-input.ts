@@ -58,12 +58,17 @@ async function checkSubjects({ checks, connection, manager, page, replicas, acco
   ensure((await manager.streams.info("TYPED")).state.last_seq === 1, "a message was stored");
 }
 
-async function checkErrors({ manager, page, account }: Workplace): Promise<void> {
+async function checkErrors({ connection, manager, page, account }: Workplace): Promise<void> {
   await manager.streams.add({ name: "PLAIN" });
+  await fill(connection, "PLAIN", 1);
   await goTo(page, `#/stream/${account}/PLAIN`);
-  const dialog = await openDialog(page, "Publish a message", { subject: "elsewhere" });
-  await confirm(dialog, "Publish a message");
-  await dialog.getByText("No stream stores elsewhere").waitFor();
+  await page.locator(".messages summary").click();
+  for (const title of ["Publish a message", "Republish"]) {
+    const dialog = await openDialog(page, title, { subject: "elsewhere" });
+    await confirm(dialog, title);
+    await dialog.getByText("No stream stores elsewhere").waitFor();
+    await confirm(dialog, "Cancel");
+  }
   await goTo(page, "#/live");
   await panelOf(page, "Send").locator("[name=subject]").fill("elsewhere");
   await page.keyboard.press("Enter");

@@ -54,6 +54,10 @@ describe("stored messages", () => {
     );
   });
 
+  test("are read by their sequences", async () => {
+    expect(await read(apiOf([1, 2, 3, 4]), { sequences: [4, 2, 9] })).toEqual([4, 2]);
+  });
+
   test("cost one request each when they are close together, and few across a wide gap", async () => {
     const dense = Array.from({ length: 100_000 }, (_, index) => index + 1);
     const near = apiOf(dense);

@@ -1,6 +1,11 @@
 import { expect, test } from "bun:test";
 import * as fc from "fast-check";
-import { interestOf, subjectOfTopic, topicOfSubject } from "../../../src/mqtt/message/topics.ts";
+import {
+  filterOf,
+  interestOf,
+  subjectOfTopic,
+  topicOfSubject,
+} from "../../../src/mqtt/message/topics.ts";
 import { PatternTrie } from "../../../src/subjects/pattern-trie.ts";
 import { isValidLiteral, isValidSubject } from "../../../src/subjects/subject.ts";
 
@@ -92,3 +97,10 @@ test("the filter index matches as the standard says, also after removals", async
     },
   );
 });
+
+test.each(["a/+/#", "v1.0/a b//*/>", "/", "$share/a.b:c/jobs/#"])(
+  "the filter %s is recovered from its subject and queue group",
+  (filter) => {
+    expect(filterOf(interestOf(filter) ?? { subject: "", queue: "" })).toBe(filter);
+  },
+);
