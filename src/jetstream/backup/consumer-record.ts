@@ -49,17 +49,17 @@ export function* consumerRecordParts(
 ): Gradual<readonly Uint8Array[]> {
   // The set belongs to the consumer, so it is read before the first pause.
   const { backlogged } = state;
-  const heldBack = backlogged?.size ? backlogged.dump().toBase64() : undefined;
+  const backlogText = backlogged?.size ? backlogged.dump().toBase64() : undefined;
   const standard = withoutBacklogged(state, config);
   const others = goJson({
     config: consumerConfigJson(config),
     midge_tracked_from: isOfQueue ? state.trackedFrom : undefined,
     midge_initial_up_to: state.resume,
-    midge_held_back: heldBack,
+    midge_held_back: backlogText,
   });
   const parts = [utf8Bytes(others.slice(0, -1))];
   yield* writeState(parts, "state", standard);
-  if (heldBack !== undefined) {
+  if (backlogText !== undefined) {
     // For any other consumer, release 2.0 would take the position in `midge_state`, but drop the
     // backlog.
     const keepsBacklog = isOfQueue || keyOrderOf(config)?.isStrict === true;
