@@ -3,7 +3,12 @@
 
 import type { StreamLimit } from "../stream/removal/limit-removals.ts";
 import type { OwnedCore } from "./consumer-core.ts";
-import { applyPurge, applyPurgeProgress, applyRemoval } from "./state/removals.ts";
+import {
+  applyPurge,
+  applyPurgeProgress,
+  applyRemoval,
+  followsPurgeProgress,
+} from "./state/removals.ts";
 
 /** The numbers of undelivered and of unacknowledged messages. */
 export interface Unfinished {
@@ -70,8 +75,7 @@ export function followExpiry(
 
 export function followPurgeProgress(core: OwnedCore, from: number, below: number): void {
   const { store } = core.deps.stream;
-  // With order per key, a dropped message would free its key before the purge is durable.
-  if (!core.isFenced && core.ledger.order === null && core.ledger.pending.size > 0) {
+  if (!core.isFenced && followsPurgeProgress(core.ledger)) {
     core.removedTicket = store.written;
     applyPurgeProgress(core.ledger, store, from, below);
   }

@@ -20,6 +20,7 @@ import {
   applyPurgeProgress,
   applyRemoval,
   dropMissingBacklogged,
+  followsPurgeProgress,
 } from "../consumer/state/removals.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -184,7 +185,7 @@ export class ConsumerReplica implements StreamListener {
   }
 
   onPurging(from: number, below: number): void {
-    if (this.ledger.order === null && this.ledger.pending.size > 0) {
+    if (followsPurgeProgress(this.ledger)) {
       this.#beforeChange();
       applyPurgeProgress(this.ledger, this.#stream.store, from, below);
     }

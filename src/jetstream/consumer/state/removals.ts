@@ -64,9 +64,17 @@ export function applyPurge(
   if (!isReported || ledger.order !== null) {
     dropMissingPending(ledger, store, (index) => ledger.dropPurged(index));
   }
-  if (!isPrefix) {
-    dropMissingOrdered(ledger, store);
+  if (!isPrefix && !isReported) {
+    dropMissingBacklogged(ledger, store);
   }
+  if (!isPrefix) {
+    dropMissingExceeded(ledger, store);
+  }
+}
+
+/** Whether `applyPurgeProgress` may change the ledger. */
+export function followsPurgeProgress({ order, pending }: ConsumerLedger): boolean {
+  return (order?.backlogged ?? pending).size > 0;
 }
 
 /** See `StreamListener.onPurging`. */
@@ -76,6 +84,12 @@ export function applyPurgeProgress(
   from: number,
   below: number,
 ): void {
+  if (ledger.order !== null) {
+    // Pending messages stay to the end. With order per key, a dropped one would free its key before
+    // the purge is durable.
+    dropMissingBacklogged(ledger, store, from, below);
+    return;
+  }
   const first = Math.min(from, ledger.purgeCheckedBelow);
   dropMissingPending(ledger, store, (index) => ledger.dropPurged(index), first, below);
   // A replica may learn of a delivery after the removal of its message.
@@ -127,7 +141,8 @@ export function applyMissedRemovals(
       ledger.acknowledge(ledger.pending.sequence(index)),
     );
   }
-  dropMissingOrdered(ledger, store);
+  dropMissingBacklogged(ledger, store);
+  dropMissingExceeded(ledger, store);
 }
 
 /** `drop` may remove the entry that it is called for, but must not move other entries. */
@@ -157,28 +172,28 @@ function dropMissingPending(
   }
 }
 
-/**
- * For a consumer with ordering per key, drops the missing backlogged messages at or after `from`.
- */
-export function dropMissingBacklogged(ledger: ConsumerLedger, store: MessageStore, from = 0): void {
+/** Drops the missing backlogged messages in a range. */
+export function dropMissingBacklogged(
+  ledger: ConsumerLedger,
+  store: MessageStore,
+  from = 0,
+  below: number = Number.POSITIVE_INFINITY,
+): void {
   const backlogged = ledger.order?.backlogged;
-  const { deleted, firstSequence } = store.state;
-  const end = deleted > 0 ? store.state.lastSequence + 1 : firstSequence;
+  const { deleted, firstSequence, lastSequence } = store.state;
+  const end = Math.min(below, deleted > 0 ? lastSequence + 1 : firstSequence);
   for (let at = backlogged?.nextPresent(from) ?? -1; at >= 0 && at < end;) {
-    if (isMissing(store, at)) {
+    const gap = store.index.nextAbsent(at);
+    if (gap === at && isMissing(store, at)) {
       ledger.dropBacklogged(at);
     }
-    at = backlogged?.nextPresent(at + 1) ?? -1;
+    at = backlogged?.nextPresent(Math.max(gap, at + 1)) ?? -1;
   }
 }
 
-/**
- * For a consumer with ordering per key, drops the missing messages that are backlogged or were
- * given up.
- */
-function dropMissingOrdered(ledger: ConsumerLedger, store: MessageStore): void {
+/** For a ledger with a backlog, drops the missing messages that were given up. */
+function dropMissingExceeded(ledger: ConsumerLedger, store: MessageStore): void {
   if (ledger.order !== null) {
-    dropMissingBacklogged(ledger, store);
     for (const sequence of ledger.exceeded.keys()) {
       if (sequence <= store.state.lastSequence && isMissing(store, sequence)) {
         ledger.forget(sequence);

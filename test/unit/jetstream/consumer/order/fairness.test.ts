@@ -7,6 +7,7 @@ import { consumerRecordJson } from "../../../../../src/jetstream/backup/consumer
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { fairStatusJson } from "../../../../../src/jetstream/consumer/order/fair-status.ts";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
+import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { ConsumerRig, type Inbox, type Received, seconds } from "../consumer-rig.ts";
 
@@ -236,6 +237,24 @@ describe("status", () => {
       ],
     });
     expect(queue.status.keyOrder).toBeNull();
+  });
+
+  test("a long purge drops the waiting jobs as it proceeds", () => {
+    const queue = new Queue().publish("ab".repeat(10_000));
+    const { stream } = queue.rig.rig;
+    const passed = new Set<number | undefined>();
+    using _listening = stream.listen({
+      filter: SubjectFilter.all,
+      onStored: () => undefined,
+      onRemoved: () => undefined,
+      onPurged: () => undefined,
+      onPurging: () => passed.add(queue.status.passed),
+      needs: () => false,
+    });
+    stream.purge({ filter: "s.a", sequence: 0, keep: 0 }, () => undefined);
+    queue.rig.time.advance(1);
+    expect(passed.size).toBeGreaterThan(2);
+    expect([queue.status.pending, queue.work(1)]).toEqual([10_000, "b"]);
   });
 
   test("a purged flood leaves it, even if that key is at its cap", () => {
