@@ -111,7 +111,7 @@ async function requireRestorable(
     throw backupError(
       isMqttStream(stream)
         ? `it exists, and MQTT clients recreate it: restart the servers without their mqtt block, delete ${mqttLogStream} and ${mqttRetainedStream}, restore both, and then put the block back`
-        : "it exists: delete it first, or restore a copy with --as",
+        : "it exists: add its missing messages with backup replay or rollback, or restore a copy with --as",
     );
   }
   const newer = copyName === null ? await tier.newerCopyText(saved) : null;

@@ -33,6 +33,7 @@ export class ReplayPublisher implements Disposable {
   reordered = 0;
   readonly #api: BackupApi;
   readonly #target: ReplayTarget;
+  readonly #domain: string | undefined;
   readonly #inbox: string;
   readonly #subscription: Disposable;
   readonly #timer = new Timer();
@@ -43,6 +44,7 @@ export class ReplayPublisher implements Disposable {
     const { client } = api.login;
     this.#api = api;
     this.#target = target;
+    this.#domain = /^\$JS\.([^.]+)\.API$/.exec(api.login.prefix)?.[1];
     this.#inbox = client.newInbox();
     this.#subscription = client.subscribe(`${this.#inbox}.*`, {
       onMessage: (reply) => this.#take(reply),
@@ -95,10 +97,10 @@ export class ReplayPublisher implements Disposable {
   async #sendRound(copies: readonly Publication[]): Promise<Round["acks"]> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const acks = copies.map(() => undefined);
-    this.#round = { first: this.#sent, acks, unanswered: copies.length, end: resolve };
-    for (const copy of copies) {
-      this.#api.login.client.post(copy, `${this.#inbox}.${this.#sent++}`);
-    }
+    const first = this.#sent;
+    this.#round = { first, acks, unanswered: copies.length, end: resolve };
+    this.#sent += copies.length;
+    this.#api.login.client.postAll(copies, (at) => `${this.#inbox}.${first + at}`);
     if (copies.length > 0) {
       this.#timer.start(this.#api.deps.timers, timeoutMillis, resolve);
       await promise;
@@ -127,7 +129,7 @@ export class ReplayPublisher implements Disposable {
 
   /** A stream of the same name in another domain may capture the subject too. */
   #isOwn(reply: JsonObject): boolean {
-    const domain = /^\$JS\.([^.]+)\.API$/.exec(this.#api.login.prefix)?.[1];
+    const domain = this.#domain;
     const isOfDomain = domain === undefined || (reply["domain"] ?? domain) === domain;
     return reply["stream"] === this.#target.name && isOfDomain;
   }
@@ -137,11 +139,18 @@ export class ReplayPublisher implements Disposable {
     // The value may be raw JSON.
     const windowNanos = Number(JSON.stringify(this.#target.config["duplicate_window"] ?? 0));
     const endMillis = startMillis + windowNanos / nanosPerMilli;
+    const others = new Set<unknown>();
     const accepts = (payload: Uint8Array): boolean => {
       const parsed = parseJsonObject(utf8Text(payload));
-      return (
-        parsed.ok && isPublishAck(payload) && (this.#isOwn(parsed.value) || !parsed.value["stream"])
-      );
+      if (!parsed.ok || !isPublishAck(payload)) {
+        return false;
+      }
+      // A rate limit's rejection names no stream.
+      const isForeign = Boolean(parsed.value["stream"]) && !this.#isOwn(parsed.value);
+      if (isForeign) {
+        others.add(parsed.value["stream"]);
+      }
+      return !isForeign;
     };
     let isRepeated = wasSent;
     return this.#api.retrying(async () => {
@@ -150,6 +159,11 @@ export class ReplayPublisher implements Disposable {
       }
       isRepeated = true;
       const reply = await requestApi(login.client, { ...copy, timeoutMillis, accepts });
+      if (!reply.ok && others.size > 0) {
+        throw backupError(
+          `stream ${[...others].join(", ")} received the message on ${copy.subject} instead: check the account's subject mappings`,
+        );
+      }
       if (!reply.ok) {
         throw this.#api.failure(reply.refusal, temporaryCodes.includes(reply.refusal.code));
       }

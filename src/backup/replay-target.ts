@@ -4,6 +4,7 @@
 import { accepted } from "../base/result.ts";
 import { fieldsIn } from "../client/account-survey.ts";
 import { apiErrorCode } from "../client/api-request.ts";
+import { maxSubjectLength, protocolWord } from "../client/client-connection.ts";
 import { readPagedList } from "../client/paged-list.ts";
 import { isServerSubject } from "../client/republish.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
@@ -178,6 +179,9 @@ export class ReplayTarget {
   #checkSubject(subject: string): void {
     const { name } = this;
     const isMatch = (filter: string): boolean => matches(filter, subject);
+    if (!protocolWord.test(subject) || subject.length > maxSubjectLength) {
+      throw backupError(`a client cannot publish on the stored subject ${subject}`);
+    }
     if (isServerSubject(subject)) {
       throw backupError(`the subject ${subject} is reserved for the server`);
     }

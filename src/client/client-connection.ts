@@ -2,6 +2,7 @@
 // any other client, so authentication, permissions, limits and accounts apply to it exactly as to
 // the user's other connections.
 
+import { concatBytes } from "../base/bytes.ts";
 import { PendingTable } from "../base/pending-table.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -222,6 +223,14 @@ export class ClientConnection {
     }
   }
 
+  /** Like `post`, for several messages in one write. */
+  postAll(messages: readonly Publication[], replyOf: (at: number) => string): void {
+    if (!this.#isClosed && messages.length > 0) {
+      const parts = messages.flatMap((message, at) => wirePartsOf(message, replyOf(at)));
+      this.#transport.send(concatBytes(parts));
+    }
+  }
+
   /** A new subject to subscribe to, under the connection's inbox prefix. */
   newInbox(): string {
     this.#next += 1;
@@ -282,18 +291,10 @@ export class ClientConnection {
     this.#transport.end();
   }
 
-  #publish({ subject, payload, headers = noHeaders }: Publication, reply: string): void {
-    const subjects = reply === "" ? subject : `${subject} ${reply}`;
-    if (headers.length === 0) {
-      this.#send(`PUB ${subjects} ${payload.length}\r\n`);
-    } else {
-      this.#send(`HPUB ${subjects} ${headers.length} ${headers.length + payload.length}\r\n`);
-      this.#transport.send(headers);
+  #publish(message: Publication, reply: string): void {
+    for (const part of wirePartsOf(message, reply)) {
+      this.#transport.send(part);
     }
-    if (payload.length > 0) {
-      this.#transport.send(payload);
-    }
-    this.#send("\r\n");
   }
 
   #send(text: string): void {
@@ -413,4 +414,16 @@ export class ClientConnection {
     this.resources.dispose();
     this.#onClosed();
   }
+}
+
+function wirePartsOf(
+  { subject, payload, headers = noHeaders }: Publication,
+  reply: string,
+): readonly Uint8Array[] {
+  const subjects = reply === "" ? subject : `${subject} ${reply}`;
+  const line =
+    headers.length === 0
+      ? `PUB ${subjects} ${payload.length}\r\n`
+      : `HPUB ${subjects} ${headers.length} ${headers.length + payload.length}\r\n`;
+  return [utf8Bytes(line), headers, payload, utf8Bytes("\r\n")].filter(({ length }) => length > 0);
 }

@@ -5,7 +5,7 @@ import { expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { jetstream } from "@nats-io/jetstream";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
@@ -59,6 +59,13 @@ async function expectRecoveries(
   await run("restore");
   const entry = await (await buckets.open("b")).get("key");
   expect([entry?.string(), entry?.revision]).toEqual(["good", 13]);
+  const { streams } = await jetstreamManager(connection, { timeout: limitMillis });
+  await streams.add({ name: "S", subjects: ["s"] });
+  await Promise.all(["1", "2", "3"].map((body) => jetstream(connection).publish("s", body)));
+  await run("create --streams S");
+  await streams.purge("S");
+  await run("replay S");
+  expect((await streams.info("S")).state).toMatchObject({ messages: 3, first_seq: 4 });
 }
 
 test(
