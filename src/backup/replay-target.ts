@@ -1,5 +1,5 @@
-// Describes the live stream into which `backup replay` publishes: who receives its messages, and
-// which of its settings would lose or redirect them.
+// Describes the live stream into which `backup replay` publishes: the receivers of its messages,
+// and which of its settings would lose or redirect them.
 
 import { accepted } from "../base/result.ts";
 import { fieldsIn } from "../client/account-survey.ts";

@@ -41,7 +41,7 @@ test("the page has one procedure of at most four commands for each mistake", () 
     "A purge",
     "A lowered limit",
     "A deleted consumer",
-    "Undo a bad deployment to a bucket",
+    "Bad values in a bucket",
   ]);
   for (const blocks of sections.values()) {
     expect(blocks.join("").trim().split("\n").length).toBeLessThanOrEqual(maxCommands);
@@ -176,7 +176,7 @@ describe.if(canRunProcedures)("the backups page recovers from", () => {
     await bucket.put("checkout.color", "bad");
     await bucket.put("checkout.added", "bad");
     await bucket.put("search.added", "good");
-    await expectRecovery(saved, () => follow("Undo a bad deployment to a bucket", 0, time));
+    await expectRecovery(saved, () => follow("Bad values in a bucket", 0, time));
     expect(
       Object.fromEntries([...shop.watched].filter(([key]) => !key.startsWith("tick."))),
     ).toEqual({

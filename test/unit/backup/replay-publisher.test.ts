@@ -52,9 +52,11 @@ async function publish(
     await client.join({}, "_INBOX");
     const api = new BackupApi(deps, { client, prefix: "$JS.API", account: "" });
     using publisher = new ReplayPublisher(api, new ReplayTarget("S", info, new Map(), []));
-    await publisher.publish(copies, () => null).catch((failure: Error) => {
-      outcome.error = failure.message;
-    });
+    await publisher
+      .publish(copies, () => null)
+      .catch((failure: Error) => {
+        outcome.error = failure.message;
+      });
     Object.assign(outcome, { isOver: true, reordered: publisher.reordered });
   })();
   await simulation.time.until(() => outcome.isOver);
