@@ -8,6 +8,8 @@ import { headerOf, messagesOf, type StoredMessage } from "../api/stored-messages
 import { useFetched } from "../api/use-fetched.ts";
 import { api, request, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
+import { unchanged } from "../ui/action-dialog.tsx";
+import { lossesText } from "../ui/consent.ts";
 import {
   ago,
   bytes,
@@ -99,6 +101,49 @@ function listSessions(query: object): Promise<{ total: number; sessions: readonl
   return request("$MQTT.API.SESSION.LIST", JSON.stringify(query));
 }
 
+function DeleteSessionButton(props: {
+  readonly session: MqttSession;
+  onDone(): void;
+}): JSX.Element {
+  const { client_id: id, connected, disconnected_at: since } = props.session;
+  const read = async (): Promise<MqttSession> => {
+    const [now] = (await listSessions({ prefix: id, limit: 1 })).sessions;
+    if (now?.client_id !== id) {
+      throw new Error(`the session of ${id} has ended`);
+    }
+    return now;
+  };
+  const contentsOf = ({ num_subscriptions: subscription, queued_messages }: MqttSession) => ({
+    subscription,
+    "queued message": queued_messages,
+  });
+  const effect = {
+    description: `Permanently deletes the session of ${id}, with its subscriptions and queued messages${connected ? ", and disconnects the client" : ""}.`,
+    isDestructive: true,
+  };
+  return (
+    <ActionButton
+      title="Delete session"
+      {...effect}
+      reload={async () => {
+        const losses = contentsOf(await read());
+        return { ...effect, figures: `It has ${lossesText(losses)}.`, losses };
+      }}
+      run={async (_, { confirm }) => {
+        const now = await read().catch(unchanged);
+        if (now.disconnected_at !== since) {
+          confirm(
+            `${id} has connected or disconnected since it was listed. Delete its session anyway?`,
+          );
+        }
+        await request("$MQTT.API.SESSION.DELETE", JSON.stringify({ client_id: id }));
+        return `Deleted the session of ${id} with ${lossesText(contentsOf(now))}.`;
+      }}
+      onDone={props.onDone}
+    />
+  );
+}
+
 function Sessions(): JSX.Element {
   const [query, setQuery] = useState({ prefix: "", offset: 0 });
   const { value, error, reload } = useFetched(
@@ -108,24 +153,9 @@ function Sessions(): JSX.Element {
   );
   const actions: Column<MqttSession> = {
     title: "Actions",
-    render: ({ client_id: id, connected, disconnected_at: since }) => (
+    render: (session) => (
       <div class="buttons">
-        <ActionButton
-          title="Delete session"
-          isDestructive
-          description={`Permanently deletes the session of ${id}, with its subscriptions and queued messages${connected ? ", and disconnects the client" : ""}.`}
-          run={async (_, { confirm }) => {
-            const [now] = (await listSessions({ prefix: id, limit: 1 })).sessions;
-            if (now?.client_id === id && now.disconnected_at !== since) {
-              confirm(
-                `${id} has connected or disconnected since it was listed. Delete its session anyway?`,
-              );
-            }
-            await request("$MQTT.API.SESSION.DELETE", JSON.stringify({ client_id: id }));
-            return `Deleted the session of ${id}.`;
-          }}
-          onDone={reload}
-        />
+        <DeleteSessionButton session={session} onDone={reload} />
       </div>
     ),
   };

@@ -75,7 +75,8 @@ function useRefreshed<T>(key: unknown, load: (() => Promise<T>) | undefined) {
 
 async function readEffect({ action, readShown }: DialogProps, values: FormData) {
   const info = await readShown();
-  const effect: Effect = (info && (await action.follow?.(info, values))) ?? action;
+  const effect: Effect =
+    (await (info ? action.follow?.(info, values) : action.reload?.())) ?? action;
   return { info, effect };
 }
 
@@ -196,11 +197,12 @@ function EffectText({ effect }: { readonly effect: Effect }): JSX.Element {
 function useEffectNow(props: DialogProps, consent: Consent, form: () => FormData, round: string) {
   const { action } = props;
   const load = async (): Promise<Effect> => (await readEffect(props, form())).effect;
-  const { value, error } = useRefreshed(round, action.follow && load);
+  const isLive = action.follow !== undefined || action.reload !== undefined;
+  const { value, error } = useRefreshed(round, isLive ? load : undefined);
   if (value !== undefined) {
     consent.assume(ownKey, value);
   }
-  const isLoading = action.follow !== undefined && error === undefined;
+  const isLoading = isLive && error === undefined;
   return { effect: value ?? action, error, isLoading };
 }
 

@@ -18,6 +18,8 @@ export interface Effect extends Statement {
    * before the action runs.
    */
   follow?(info: StreamInfo, values: FormData): Effect | Promise<Effect>;
+  /** Takes the place of `follow` for an action that concerns no stream. */
+  reload?(): Promise<Effect>;
 }
 
 /** A consequence of what the user has entered, which needs a second confirmation. */

@@ -1,16 +1,43 @@
 // Checks that the subscriptions of an MQTT client are shown and searched as topics, also on a
-// phone.
+// phone, and that the deletion of its session says what it deletes.
 
 import { once } from "node:events";
 import { connect } from "node:net";
+import type { Page } from "playwright-core";
+import { publishPacket, RawMqtt } from "../support/raw-mqtt.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
-import { type BrowserChecks, ensure, goTo, logIn, panelOf } from "./browser-checks.ts";
+import {
+  type BrowserChecks,
+  confirm,
+  ensure,
+  goTo,
+  logIn,
+  openDialog,
+  outcome,
+  panelOf,
+} from "./browser-checks.ts";
 import { packet } from "./mqtt.ts";
 
 const config = `jetstream { store_dir: streams }, mqtt { listen: "127.0.0.1:-1" }`;
 const id = "thermostat_0123456789abcdef0123456789abcdef";
 const filters = ["commands/#", "v1.0/living room/+", "$share/workers/jobs/#"];
+
+/** The device acknowledges nothing, so its messages stay queued. */
+async function checkSessionDeletion(page: Page, port: number): Promise<void> {
+  await goTo(page, "#/mqtt");
+  const dialog = await openDialog(page, "Delete session");
+  await dialog.getByText("It has 3 subscriptions and 0 queued messages.").waitFor();
+  using publisher = await RawMqtt.connect(port, "publisher");
+  for (const number of [1, 2]) {
+    publisher.send(publishPacket("commands/on", "1", { qos: 1, id: number }));
+    await publisher.next();
+  }
+  await dialog.getByText("It has 3 subscriptions and 2 queued messages.").waitFor();
+  await confirm(dialog, "Delete session");
+  await confirm(dialog, "Delete session anyway");
+  await outcome(page, "with 3 subscriptions and 2 queued messages.");
+}
 
 export async function checkTopics(checks: BrowserChecks): Promise<void> {
   await using server = await ServerProcess.start({ monitoring: true, config });
@@ -51,4 +78,7 @@ export async function checkTopics(checks: BrowserChecks): Promise<void> {
     await page.getByText("21.5").waitFor();
     await ensureFits("mqtt-sessions");
   });
+  await checks.check("the deletion of a session asks again when messages were queued", () =>
+    checkSessionDeletion(page, mqtt.port),
+  );
 }
