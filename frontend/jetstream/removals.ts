@@ -31,6 +31,13 @@ export function removedBetween(before: StreamState, after: StreamState): number 
   return Math.max(0, before.messages + after.last_seq - before.last_seq - after.messages);
 }
 
+/** Whether the settings of an update that can remove messages are in force. */
+export function hasLimitsOf(current: Config, sent: Config): boolean {
+  return ["max_msgs", "max_bytes", "max_age", "max_msgs_per_subject", "retention"].every(
+    (key) => sent[key] === undefined || JSON.parse(JSON.stringify(sent[key])) === current[key],
+  );
+}
+
 function permanentChanges(current: Config, next: Config): readonly string[] {
   return [
     ...Object.entries(permanentSettings)

@@ -1,6 +1,7 @@
 // Defines the forms that create and edit streams, key-value buckets and object stores.
 
 import type { JSX } from "preact";
+import { isUnanswered } from "../api/http.ts";
 import type { StreamConfig } from "../api/responses.ts";
 import { messagesOf } from "../api/stored-messages.ts";
 import { untilFailure } from "../api/until-failure.ts";
@@ -10,7 +11,7 @@ import { linkTo } from "../ui/route.ts";
 import { adjustments, type Config, type ConfigField, parseExact } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
 import { checkProtection, hasProtection } from "./protection.ts";
-import { removedBetween, type StreamState, streamWarning } from "./removals.ts";
+import { hasLimitsOf, removedBetween, type StreamState, streamWarning } from "./removals.ts";
 
 const unlimited = "unlimited";
 const maxKeyHistory = 64;
@@ -220,6 +221,28 @@ export async function currentConfig(operation: string): Promise<Config> {
   return (await request<{ readonly config: Config }>(subject, "", { parse: parseExact })).config;
 }
 
+/**
+ * Resolves with the sentences that follow the outcome. `before` is the stream's state if the update
+ * removes messages. The server replies only after that, which may outlast the request.
+ */
+async function update(name: string, config: Config, before: StreamState | null): Promise<string> {
+  type Reply = { readonly config: Config; readonly state: StreamState };
+  const removed = (after: StreamState): string =>
+    plural(removedBetween(before ?? after, after), "message");
+  try {
+    const { fields } = kindOf(name);
+    const { state, adjusted } = await saveConfig<Reply>(`STREAM.UPDATE.${name}`, fields, config);
+    return (before === null ? "" : ` That deleted ${removed(state)}.`) + adjusted;
+  } catch (failure) {
+    const mayBeRemoving = before !== null && isUnanswered(failure);
+    const now = mayBeRemoving ? await api<Reply>(`STREAM.INFO.${name}`).catch(() => null) : null;
+    if (now === null || !hasLimitsOf(now.config, config)) {
+      throw failure;
+    }
+    return ` That has deleted ${removed(now.state)} so far, and may still be deleting more.`;
+  }
+}
+
 export function EditStreamButton({ shown }: { readonly shown: StreamConfig }): JSX.Element {
   const { name } = shown;
   const caution = hasProtection(shown)
@@ -252,15 +275,8 @@ export function EditStreamButton({ shown }: { readonly shown: StreamConfig }): J
       load={load}
       save={async (config, warning) => {
         checkHistory(kind, config);
-        const { state, adjusted } = await saveConfig<{ state: StreamState }>(
-          `STREAM.UPDATE.${name}`,
-          kind.fields,
-          config,
-        );
-        const removed = warning?.figures
-          ? ` That deleted ${plural(removedBetween(warning.state, state), "message")}.`
-          : "";
-        return `Updated the ${kind.noun} ${ownName(name)}.${removed}${adjusted}`;
+        const details = await update(name, config, warning?.figures ? warning.state : null);
+        return `Updated the ${kind.noun} ${ownName(name)}.${details}`;
       }}
     />
   );

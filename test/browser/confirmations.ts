@@ -24,12 +24,20 @@ export async function showStream(
   await goTo(page, `#/stream/${account}/${name}`);
 }
 
-export async function ensureStored({ manager }: Workplace, name: string, expected: number) {
+export async function ensureStored(
+  { manager }: Workplace,
+  name: string,
+  expected: number,
+): Promise<void> {
   const { messages } = (await manager.streams.info(name)).state;
   ensure(messages === expected, `${name} has ${messages} messages instead of ${expected}`);
 }
 
-export function addConsumer({ manager }: Workplace, stream: string, config: object = {}) {
+export function addConsumer(
+  { manager }: Workplace,
+  stream: string,
+  config: object = {},
+): Promise<unknown> {
   return manager.consumers.add(stream, { durable_name: "c", ack_policy: "explicit", ...config });
 }
 
@@ -87,6 +95,32 @@ async function checkOtherLimits(place: Workplace): Promise<void> {
     await says(dialog, `deletes ${warning}`);
     await confirm(dialog, "Edit stream anyway");
     await outcome(page, `${name}. That deleted ${result}.`);
+  }
+}
+
+async function checkMissingReply(place: Workplace): Promise<void> {
+  const { manager, page } = place;
+  await showStream(place, "SLOW", 20);
+  const dialog = await openDialog(page, "Edit stream", { max_msgs: "15" });
+  let takesEffect = false;
+  await page.route("**/dashboard/request", async (route) => {
+    if (!route.request().postData()?.includes("STREAM.UPDATE")) {
+      return route.continue();
+    }
+    if (takesEffect) {
+      await manager.streams.update("SLOW", { max_msgs: 15 });
+    }
+    return route.fulfill({ status: 502, body: "Bad Gateway" });
+  });
+  try {
+    await confirm(dialog, "Edit stream");
+    await confirm(dialog, "Edit stream anyway");
+    await says(dialog, "may or may not have taken effect");
+    takesEffect = true;
+    await confirm(dialog, "Edit stream");
+    await outcome(page, "That has deleted 5 messages so far");
+  } finally {
+    await page.unrouteAll();
   }
 }
 
@@ -264,6 +298,7 @@ export async function checkConfirmations(place: Workplace): Promise<void> {
     ["a deletion follows the stream's size, and asks again when it has grown", checkDeletion],
     ["a lowered limit asks again when it would delete much more", checkLoweredLimit],
     ["every limit says how much it deletes, before and after", checkOtherLimits],
+    ["a lowered limit reports its progress if the reply is missing", checkMissingReply],
     ["an edit and a deletion can be finished on a busy stream", checkBusyStream],
     ["a consumer's dialogs follow its backlog and the stream's retention", checkConsumer],
     ["a purge counts the messages of its subject, and those that it spares", checkPurge],
