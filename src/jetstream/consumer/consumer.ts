@@ -522,6 +522,10 @@ export class Consumer implements StreamListener, CoreOwner {
     };
   }
 
+  get sizeProblem(): string {
+    return this.#pull?.oversized?.problem ?? "";
+  }
+
   get missed(): MissedMessages | null {
     return this.#core.missed;
   }

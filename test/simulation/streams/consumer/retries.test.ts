@@ -4,6 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { isStatus, type Received } from "../../host/simulated-client.ts";
 import { bodiesOf, ConsumerStory } from "../support/consumer-story.ts";
+import { MonitoredConsumers } from "../support/monitored-consumers.ts";
 
 const second = 1e9;
 const isolate = { "midge.retry.isolate": "true" };
@@ -201,3 +202,22 @@ test.each([
     expect(JSON.parse(reply).error.description).toContain(reason);
   });
 });
+
+test.each([1, 3])(
+  "with %d replicas, the doctor and the log name a job that is too large",
+  async (replicas) => {
+    const world = await MonitoredConsumers.with({}, replicas);
+    await world.consumer("c");
+    await world.publish("t.a", 2);
+    const client = world.client(0, "a");
+    client.subscribe("in", () => undefined);
+    await world.run(20);
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.T.c", '{"batch":5,"max_bytes":50}', "in");
+    await world.run(6000);
+    const problem = /cannot deliver sequence 1, .* 109 bytes, .* at most 50$/;
+    expect(await world.problems("message_too_large")).toEqual([expect.stringMatching(problem)]);
+    expect(world.warnings(problem)).toHaveLength(1);
+    await world.take("c", 2);
+    expect(await world.problems("message_too_large")).toEqual([]);
+  },
+);
