@@ -205,6 +205,7 @@ export const parts: readonly Part[] = [
       "missed-messages.ts",
       "oldest-message.ts",
       "one-shot-timer.ts",
+      "order/fair-status.ts",
       "order/order-status.ts",
       "receive/interest-watch.ts",
       "receive/next-handler.ts",
