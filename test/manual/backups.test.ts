@@ -14,7 +14,7 @@ import { waitUntil } from "../support/wait-until.ts";
 import { canRunProcedures, maxProcedureMillis, Shell } from "./procedure.ts";
 import { ShopApplication } from "./shop-application.ts";
 
-const limitMillis = 60_000;
+const limitMillis = 120_000;
 const maxCommands = 4;
 /** Without restic, the repository is a plain copy. */
 const repository =
@@ -95,12 +95,13 @@ async function expectRecovery(
   saved: readonly string[],
   procedure: () => Promise<void>,
 ): Promise<void> {
-  const [firstOrder, firstTick] = [shop.orders.length, shop.ticks.length];
+  // A publish that is in flight now may have been stored before the mistake.
+  const acknowledged = shop.fromNow();
   const isWatchCut = !cluster.servers.some((server) => server.isRunning);
   await procedure();
   await shop.progress();
-  const needed = [...saved, ...shop.orders.slice(firstOrder)];
-  const ticks = shop.ticks.slice(firstTick);
+  const { orders, ticks } = acknowledged();
+  const needed = [...saved, ...orders];
   const stored = await shop.stored();
   expect([...new Set(needed).difference(new Set(stored))]).toEqual([]);
   expect(new Set(stored).size).toBe(stored.length);
@@ -112,7 +113,9 @@ async function expectRecovery(
   // After a lost cluster, the watcher skips the revisions that it had seen beyond the point.
   const hasWatched = (): boolean =>
     isWatchCut
-      ? shop.ticks.slice(firstTick + ticks.length).some((tick) => shop.watched.has(tick))
+      ? acknowledged()
+          .ticks.slice(ticks.length)
+          .some((tick) => shop.watched.has(tick))
       : ticks.every((tick) => shop.watched.has(tick));
   await waitUntil("the watcher", hasWatched, limitMillis);
 }

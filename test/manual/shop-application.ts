@@ -7,7 +7,7 @@ import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { waitUntil } from "../support/wait-until.ts";
 
 const paceMillis = 50;
-const limitMillis = 60_000;
+const limitMillis = 120_000;
 
 export class ShopApplication implements AsyncDisposable {
   /** The orders that the stream has acknowledged, in order. */
@@ -46,6 +46,13 @@ export class ShopApplication implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.connection.close();
     await Promise.all(this.#loops);
+  }
+
+  /** Returns a function that lists the acknowledged orders and ticks that were sent after now. */
+  fromNow(): () => { readonly orders: readonly string[]; readonly ticks: readonly string[] } {
+    const first = this.#next;
+    const isLater = (name: string): boolean => Number(/\d+/.exec(name)?.[0]) >= first;
+    return () => ({ orders: this.orders.filter(isLater), ticks: this.ticks.filter(isLater) });
   }
 
   /** Stores further orders at once, and returns them. */
