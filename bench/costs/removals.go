@@ -337,7 +337,7 @@ func streamChangeRows(suffix string, times int) {
 }
 
 func removalRows() {
-	for _, define := range []func(string, int){purgeRows, expiryRows, scheduleRows, publishFeatureRows, consumerFeatureRows, streamChangeRows} {
+	for _, define := range []func(string, int){purgeRows, expiryRows, scheduleRows, publishFeatureRows, consumerFeatureRows, jobRows, streamChangeRows} {
 		bothSizes(define)
 	}
 }
