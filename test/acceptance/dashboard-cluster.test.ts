@@ -66,6 +66,9 @@ test("any server shows the streams, problems and failed servers of the whole clu
       { name: "ALL", messages: 0, cluster: { replicas: [{}, {}] } },
     ],
   });
+  expect(await viewer.page("/dashboard/streams?sort=-messages&limit=2")).toMatchObject({
+    streams: [{ name: "ALL" }, { name: "TWO" }],
+  });
 
   const remote = await connect({ port: mesh.at(1).port, name: "remote", reconnect: false });
   remote.subscribe("far.away");
@@ -74,6 +77,9 @@ test("any server shows the streams, problems and failed servers of the whole clu
     total: 2,
     connections: [{ server: "s0" }, { server: "s1", name: "remote" }],
     missing: [],
+  });
+  expect(await viewer.page("/dashboard/connections?sort=-msgs_from&limit=1")).toMatchObject({
+    connections: [{ name: "remote" }],
   });
   expect(
     await viewer.page(`/dashboard/connections?server=s1&cid=${remote.info?.client_id}`),
