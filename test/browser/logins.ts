@@ -111,7 +111,7 @@ async function checkCredentials(checks: BrowserChecks): Promise<void> {
       await page.locator(".login [type=submit]").click();
       await page.getByRole("button", { name: "Log out" }).waitFor();
       await goTo(page, "#/");
-      await page.getByText("Last hour").waitFor();
+      await page.getByText("Messages in").waitFor();
       await isLoggedInAs(page, owner.id);
     }
   });
