@@ -24,9 +24,12 @@ async function ensureRecovers(page: Page, hash: string, content: string): Promis
   await page.route(/dashboard\/(?:request|messages)$/, (route) =>
     route.fulfill({ status: 502, body: "<html>Bad Gateway</html>" }),
   );
-  await goTo(page, hash);
-  await page.getByRole("alert").getByText("a proxy cannot reach the server").first().waitFor();
-  await page.unrouteAll({ behavior: "wait" });
+  try {
+    await goTo(page, hash);
+    await page.getByRole("alert").getByText("a proxy cannot reach the server").first().waitFor();
+  } finally {
+    await page.unrouteAll({ behavior: "wait" });
+  }
   await page.locator("main").getByText(content, { exact: true }).first().waitFor();
   await page.getByRole("alert").waitFor({ state: "detached" });
 }
