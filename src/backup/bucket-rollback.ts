@@ -1,5 +1,6 @@
 // Returns a key-value bucket to the values of a point. It writes new revisions, so watchers receive
 // them. It deletes the added keys first, so that a flooded bucket has space for the values.
+// A bucket with more keys than the table holds is read once or twice for each share of its keys.
 
 import { textOfBytes } from "../base/text.ts";
 import { eachConcurrently, maxConcurrentRequests } from "../client/concurrency.ts";
@@ -12,7 +13,7 @@ import { backupError } from "./backup-deps.ts";
 import { type BackupDirectory, type Point, timeText } from "./backup-directory.ts";
 import { KeyQueue, KeyTable, keyState } from "./key-table.ts";
 import { hashOfValue, type KeyValue, valueIn } from "./key-values.ts";
-import { isFull, KeyWriter } from "./key-writer.ts";
+import { conflict, isFull, KeyWriter } from "./key-writer.ts";
 import { readLiveSet } from "./live-sets.ts";
 import type { SavedStream } from "./manifest.ts";
 import { liveMessages } from "./message-blocks.ts";
@@ -36,6 +37,15 @@ const passes: readonly Pass[] = [
   { maxRunning: maxConcurrentRequests, mayPurge: true },
   { maxRunning: 1, mayPurge: true },
 ];
+
+/** The keys whose hashes leave `remainder` when they are divided by `divisor`. */
+interface Share {
+  readonly divisor: number;
+  readonly remainder: number;
+  readonly areDeletionsDone: boolean;
+}
+
+const allKeys: Share = { divisor: 1, remainder: 0, areDeletionsDone: false };
 
 export interface RollbackRequest {
   readonly point: Point;
@@ -80,6 +90,9 @@ class BucketRollback {
   readonly #keys: KeyTable = new KeyTable();
   /** The keys that may have to be deleted, with their rows. */
   #added: KeyQueue = new KeyQueue();
+  #share: Share = allKeys;
+  /** The last sequence of the bucket's first reading. A later message is a concurrent change. */
+  #startSequence: number | null = null;
   #bytes = 0;
 
   constructor(directory: BackupDirectory, api: BackupApi, request: RollbackRequest) {
@@ -91,22 +104,53 @@ class BucketRollback {
   }
 
   async run(): Promise<number> {
-    // This also finds a damaged file before anything is written.
-    this.#readPoint();
-    const config = await this.#api.retrying(() => this.#readBucket());
-    const writer = new KeyWriter(this.#api, this.#saved.name, config);
-    for (const batches of [() => this.#deletions(), () => this.#puts()]) {
-      for (const pass of passes) {
-        if (await this.#writeAll(writer, batches(), pass)) {
-          break;
-        }
-      }
-    }
+    const shares = [allKeys];
+    let writer: KeyWriter | null = null;
     let unchanged = 0;
-    for (let row = 0; row < this.#keys.size; row++) {
-      unchanged += Number(this.#keys.get(row, "state") === keyState.same);
+    for (let share = shares.shift(); share !== undefined; share = shares.shift()) {
+      const config = await this.#readShare(share);
+      if (config === null) {
+        shares.unshift(...halvesOf(share));
+        continue;
+      }
+      writer ??= new KeyWriter(this.#api, this.#saved.name, config);
+      if (!share.areDeletionsDone) {
+        await this.#writeInPasses(writer, () => this.#deletions());
+      }
+      const { saved, same } = this.#countKeys();
+      if (same < saved && shares.some((other) => !other.areDeletionsDone)) {
+        shares.push({ ...share, areDeletionsDone: true });
+        continue;
+      }
+      if (same < saved) {
+        await this.#writeInPasses(writer, () => this.#puts());
+      }
+      unchanged += same;
     }
     return unchanged;
+  }
+
+  /** Returns the bucket's configuration, or null if the share has too many keys. */
+  async #readShare(share: Share): Promise<JsonObject | null> {
+    this.#share = share;
+    this.#keys.clear();
+    // This also finds a damaged file before anything is written.
+    this.#readPoint();
+    if (this.#keys.isOverfull()) {
+      return null;
+    }
+    const config = await this.#api.retrying(() => this.#readBucket());
+    return this.#keys.isOverfull() ? null : config;
+  }
+
+  /** Counts the share's keys that have a value in the point, and those that still have it. */
+  #countKeys(): { readonly saved: number; readonly same: number } {
+    let [saved, same] = [0, 0];
+    for (let row = 0; row < this.#keys.size; row++) {
+      saved += Number(this.#keys.get(row, "earlier") > 0);
+      same += Number(this.#keys.get(row, "state") === keyState.same);
+    }
+    return { saved, same };
   }
 
   #savedPages(): Iterable<readonly ArchiveEntry[]> {
@@ -114,12 +158,19 @@ class BucketRollback {
     return liveMessages(packs, this.#saved, readLiveSet(packs, this.#saved.live));
   }
 
-  /** Returns null for a key that the filter excludes. */
+  /** Returns null for a key that the filter or the share excludes, or if the table is overfull. */
   #rowOf({ name }: ArchiveEntry): number | null {
     const { keyFilter } = this.#request;
-    return keyFilter === null || matches(this.#prefix + keyFilter, textOfBytes(name))
-      ? this.#keys.rowOf(this.#api.deps.xxh64(name))
-      : null;
+    if (
+      this.#keys.isOverfull() ||
+      (keyFilter !== null && !matches(this.#prefix + keyFilter, textOfBytes(name)))
+    ) {
+      return null;
+    }
+    const hash = this.#api.deps.xxh64(name);
+    const { divisor, remainder } = this.#share;
+    // The table chooses a slot by the low half of the hash.
+    return Number(hash >> 32n) % divisor === remainder ? this.#keys.rowOf(hash) : null;
   }
 
   #readPoint(): void {
@@ -140,9 +191,10 @@ class BucketRollback {
     const stream = this.#saved.name;
     this.#added = new KeyQueue();
     this.#forgetRevisions(() => true);
-    let messages = 0;
+    let [messages, lastSequence] = [0, 0];
     const onMessage = (message: ArchiveEntry): void => {
       messages++;
+      lastSequence = message.sequence;
       this.#compare(message);
     };
     const wanted = { stream, after: 0, hasConsumers: false, onMessage };
@@ -155,6 +207,7 @@ class BucketRollback {
       throw this.#api.failure({ code: null, description }, true);
     }
     this.#forgetRevisions((sequence) => trailer?.live.has(sequence) === false);
+    this.#startSequence ??= lastSequence;
     return config;
   }
 
@@ -221,6 +274,17 @@ class BucketRollback {
     }
   }
 
+  async #writeInPasses(
+    writer: KeyWriter,
+    batches: () => Iterable<readonly KeyChange[]>,
+  ): Promise<void> {
+    for (const pass of passes) {
+      if (await this.#writeAll(writer, batches(), pass)) {
+        return;
+      }
+    }
+  }
+
   /** Returns false if a write is left for the next pass. */
   async #writeAll(
     writer: KeyWriter,
@@ -248,7 +312,8 @@ class BucketRollback {
     let error = isKey ? null : "it is not a key of the bucket";
     if (isKey && !this.#request.isDryRun) {
       const write = { subject, value, expected: this.#keys.get(row, "current") };
-      const failure = await writer.write(write, pass.mayPurge);
+      const isNewer = write.expected > (this.#startSequence ?? 0);
+      const failure = isNewer ? conflict : await writer.write(write, pass.mayPurge);
       this.#keys.set(row, "current", write.expected);
       if (failure !== null && isFull(failure) && pass !== passes.at(-1)) {
         return false;
@@ -261,6 +326,15 @@ class BucketRollback {
     this.#request.onKey({ key, action: value === null ? "delete" : "put", error });
     return true;
   }
+}
+
+function halvesOf(share: Share): readonly Share[] {
+  const { divisor, remainder } = share;
+  return [0, divisor].map((offset) => ({
+    ...share,
+    divisor: 2 * divisor,
+    remainder: remainder + offset,
+  }));
 }
 
 function savedBucket(directory: BackupDirectory, { point, bucket }: RollbackRequest): SavedStream {

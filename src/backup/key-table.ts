@@ -5,6 +5,8 @@ import { required } from "../base/assert.ts";
 import { VarintReader } from "../formats/varint-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
 
+/** A rollback compares a bucket with more keys in several shares. */
+const maxComparedKeys = 1_000_000;
 /** Rows are allocated in pages, so that growing copies only the index. */
 const rowsPerPage = 16_384;
 const firstSlots = 1024;
@@ -43,6 +45,19 @@ export class KeyTable {
   /** An open hash table of row numbers plus 1, which is at most half full. */
   #slots: Uint32Array = new Uint32Array(firstSlots);
 
+  isOverfull(): boolean {
+    return this.size > maxComparedKeys;
+  }
+
+  /** Keeps the memory for the next keys. */
+  clear(): void {
+    this.size = 0;
+    this.#slots.fill(0);
+    for (const { numbers } of this.#pages) {
+      numbers.fill(0);
+    }
+  }
+
   /** Adds a row of zeros for an unknown key. */
   rowOf(subjectHash: bigint): number {
     const slot = this.#slotOf(subjectHash);
@@ -51,7 +66,7 @@ export class KeyTable {
       return known - 1;
     }
     const row = this.size++;
-    if (row % rowsPerPage === 0) {
+    if (row === this.#pages.length * rowsPerPage) {
       const numbers = new Float64Array(rowsPerPage * width);
       this.#pages.push({ numbers, hashes: new BigUint64Array(numbers.buffer) });
     }

@@ -14,7 +14,10 @@ const timeoutMillis = 10_000;
 const defaultApiPrefix = "$JS.API";
 /** A clustered nats-server reports this while another write to the key is in flight. */
 const wrongLastSequenceInFlight = 10_164;
-const conflict: ApiFailure = { code: null, description: "it was changed during the rollback" };
+export const conflict: ApiFailure = {
+  code: null,
+  description: "it was changed during the rollback",
+};
 const marker: KeyValue = {
   headers: headerBlock([["KV-Operation", "DEL"]]),
   payload: new Uint8Array(0),

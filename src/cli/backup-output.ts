@@ -5,6 +5,8 @@ import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { type CommandDeps, printable } from "./command.ts";
 
 const progressMillis = 2000;
+/** A longer list is printed in parts, before the rest of its object. */
+const maxUnprintedItems = 10_000;
 
 /** Prints either lines of text, or one JSON object at the end. Warnings and errors go to stderr. */
 export class BackupOutput {
@@ -12,6 +14,10 @@ export class BackupOutput {
   readonly #deps: CommandDeps;
   readonly #isJson: boolean;
   readonly #warnings: string[] = [];
+  /** The JSON text of the items that `list` has not printed. */
+  #items: string[] = [];
+  /** The text before the next items; null without a list. */
+  #listPrefix: string | null = null;
   #hasFailed = false;
   #shownMillis: number;
 
@@ -39,6 +45,21 @@ export class BackupOutput {
     }
   }
 
+  /** Begins the JSON object with a list of any length. Returns the function that adds an item. */
+  list(field: string): (item: object) => void {
+    this.#listPrefix = `{${JSON.stringify(field)}:[`;
+    return (item) => {
+      if (this.#items.length === maxUnprintedItems) {
+        this.#deps.print(`${this.#listPrefix}${this.#items.join()}`);
+        this.#listPrefix = ",";
+        this.#items = [];
+      }
+      if (this.#isJson) {
+        this.#items.push(JSON.stringify(item));
+      }
+    };
+  }
+
   warn(text: string): void {
     this.#warnings.push(text);
     this.#deps.fail(printable(`warning: ${text}`));
@@ -52,7 +73,9 @@ export class BackupOutput {
   /** Returns the exit code. */
   finish(json: object): number {
     if (this.#isJson) {
-      this.#deps.print(`${JSON.stringify({ ...json, warnings: this.#warnings })}\n`);
+      const start = this.#listPrefix === null ? "{" : `${this.#listPrefix}${this.#items.join()}],`;
+      const rest = JSON.stringify({ ...json, warnings: this.#warnings }).slice(1);
+      this.#deps.print(`${start}${rest}\n`);
     }
     return this.#hasFailed ? 1 : 0;
   }

@@ -27,12 +27,11 @@ export async function rollback(
   using directory = new BackupDirectory(out.backupDeps, root, "read");
   const point = announcedPoint(directory, timeMillis, out);
   using login = await logIn(deps.host, line.flags);
-  // Only JSON needs the list, which may have millions of keys.
-  const keys: KeyOutcome[] | null = line.flags.has("json") ? [] : null;
+  const listKey = out.list("keys");
   let [done, failures] = [0, 0];
   const onKey = (outcome: KeyOutcome): void => {
     const { key, action, error } = outcome;
-    keys?.push(outcome);
+    listKey(outcome);
     if (error === null) {
       done++;
       out.line(`${action} ${key}`);
@@ -53,5 +52,5 @@ export async function rollback(
   out.line(
     `${plural(done, "key")} ${isDryRun ? "to roll back" : "rolled back"}, ${unchanged} unchanged${failed}`,
   );
-  return { time: timeText(point), dry_run: isDryRun, keys, unchanged };
+  return { time: timeText(point), dry_run: isDryRun, unchanged };
 }

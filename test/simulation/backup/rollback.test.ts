@@ -1,6 +1,7 @@
 // Tests `backup rollback` on buckets that are full, values at the size limit, and chosen keys.
 
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { KeyTable } from "../../../src/backup/key-table.ts";
 import { keyValueConfig } from "../../../src/client/bucket-config.ts";
 import { numbers } from "../tier/tier-world.ts";
 import { BackupWorld, jsonIn } from "./backup-world.ts";
@@ -25,6 +26,12 @@ async function flood(world: BackupWorld, value: string): Promise<number> {
       return count;
     }
   }
+}
+
+function smallTable(): Disposable {
+  return spyOn(KeyTable.prototype, "isOverfull").mockImplementation(function (this: KeyTable) {
+    return this.size > 8;
+  });
 }
 
 describe.each([1, 3])("a rollback (R%d)", (replicas) => {
@@ -56,6 +63,32 @@ describe.each([1, 3])("a rollback (R%d)", (replicas) => {
       expect(await world.done(`rollback b --at ${time}`)).toContain("0 keys rolled back, 5 unch");
     }),
   );
+
+  test("deletes the keys of every share before it puts any", () =>
+    BackupWorld.play(replicas, 1, async (world) => {
+      using _table = smallTable();
+      await world.addStream("KV_b", {
+        ...keyValueConfig("b"),
+        num_replicas: replicas,
+        max_msgs: 40,
+      });
+      for (const key of numbers(1, 20)) {
+        await world.put(`$KV.b.${key}`, `${key}`);
+      }
+      const before = await valuesOf(world);
+      const { time } = await world.create();
+      await world.api("STREAM.PURGE.KV_b", { keep: 5 });
+      await flood(world, "x");
+      const actions = [...Array(35).fill("delete"), ...Array(15).fill("put")];
+      for (const flags of ["--dry-run --json", "--json"]) {
+        expect(jsonIn(await world.done(`rollback b --at ${time} ${flags}`))).toMatchObject({
+          keys: actions.map((action) => ({ action, error: null })),
+          unchanged: 5,
+        });
+      }
+      expect(await valuesOf(world)).toEqual(before);
+      expect(await world.done(`rollback b --at ${time}`)).toContain("0 keys rolled back, 20 unch");
+    }));
 
   test("restores values at the size limit, and changed headers", () =>
     BackupWorld.play(replicas, 1, async (world) => {
@@ -95,6 +128,41 @@ test("a rollback does not overwrite a changed key with a value at the size limit
       );
     expect(await world.failed(`rollback b --at ${time}`)).toContain("changed during the rollback");
     expect(await valuesOf(world)).toEqual({ a: "new" });
+  }));
+
+test("a rollback keeps a value that was put before the key's share was read", () =>
+  BackupWorld.play(1, 1, async (world) => {
+    using _table = smallTable();
+    const { cluster, machine } = world;
+    await world.addStream("KV_b", keyValueConfig("b"));
+    await world.put("$KV.b.a", "good");
+    const { time } = await world.create();
+    for (const key of ["a", ...numbers(1, 20)]) {
+      await world.put(`$KV.b.${key}`, "bad");
+    }
+    cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
+    const race = cluster
+      .client(0)
+      .subscribe("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.*", () => {
+        race[Symbol.dispose]();
+        return world.put("$KV.b.a", "new");
+      });
+    expect(await world.failed(`rollback b --at ${time}`)).toContain("changed during the rollback");
+    expect(await valuesOf(world)).toEqual({ a: "new" });
+  }));
+
+test("a long list of keys is printed in parts, which form one JSON object", () =>
+  BackupWorld.play(1, 1, async (world) => {
+    await world.addStream("KV_b", keyValueConfig("b"));
+    const { time } = await world.create();
+    for (const key of numbers(1, 10_000)) {
+      world.cluster.client(0).publish(`$KV.b.${key}`, "");
+    }
+    await world.put("$KV.b.last", "");
+    const { keys, unchanged } = jsonIn(
+      await world.done(`rollback b --at ${time} --dry-run --json`),
+    );
+    expect([keys.length, keys.at(-1).key, unchanged]).toEqual([10_001, "last", 0]);
   }));
 
 test("a rollback with --keys changes no other key", () =>
