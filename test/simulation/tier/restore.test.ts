@@ -101,6 +101,21 @@ describe.each([1, 3])("with %i replicas", (replicas) => {
       await world.until("the bucket is empty", () => world.bucket.objects.size === 0);
     }));
 
+  test("the lost copy of a protected stream can be released", () =>
+    play(replicas, async (world) => {
+      await world.update({ metadata: { ...keepNothing, "midge.protected": "true" } });
+      await world.cluster.pause(3000);
+      const [{ copy: lost } = { copy: "" }] = await copies(world);
+      await loseAll(world);
+      await tier(world, "restore S");
+      await world.untilRemote(replicas);
+      expect(await tier(world, `release S --copy ${lost} --force`)).toStartWith("0 ");
+      await world.untilSwept();
+      expect((await copies(world)).map(({ copy }) => copy === lost)).toEqual([false]);
+      await world.expectMessages(numbers(1, 30));
+      expect(await world.refusal("STREAM.DELETE.S", {})).toContain("midge.protected");
+    }));
+
   test("a copy can be released without a restore", () =>
     play(replicas, async (world) => {
       await loseAll(world);

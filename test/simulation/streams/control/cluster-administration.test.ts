@@ -420,6 +420,25 @@ test("a stream with a quorum replaces an offline peer", () =>
     expect(servers.toSorted().join()).toMatch(/^four,(one,three|three,two)$/);
   }));
 
+test("a protected stream replaces a removed peer, and a removed server", () =>
+  playWithFive(async (cluster) => {
+    const metadata = { "midge.protected": "true" };
+    await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...stream, metadata }, done);
+    const remove = "$JS.API.STREAM.PEER.REMOVE.S";
+    expect(await errorOf(cluster.client(0), remove, { peer: "five" })).toContain('"success":true');
+    await cluster.pause(5000);
+    cluster.kill(3);
+    await cluster.pause(6000);
+    expect(
+      await errorOf(cluster.administrator(0), "$JS.API.SERVER.REMOVE", { peer: "four" }),
+    ).toContain('"success":true');
+    await cluster.pause(10_000);
+    const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", done);
+    expect(serversOf(info)).toHaveLength(3);
+    expect(serversOf(info)).not.toContain("four");
+    expect(info).toMatchObject({ config: { metadata }, state: { messages: 1 } });
+  }));
+
 test("an unreplicated stream refuses the removal of its offline server", () =>
   playWithFive(async (cluster) => {
     const single = { name: "U", placement: { tags: ["first"] } };
