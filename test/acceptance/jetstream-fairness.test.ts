@@ -3,9 +3,11 @@
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { AckPolicy, jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { connect, type NatsConnection } from "@nats-io/transport-node";
+import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
 import { backUp, restore } from "../support/jetstream/backup-client.ts";
 import { readFixture } from "../support/release-fixtures.ts";
+import { eventually, field, Probe } from "../support/renaming/probe.ts";
+import { ServerCluster } from "../support/server-cluster.ts";
 import { runProgram, ServerProcess } from "../support/server-process.ts";
 
 const config = `
@@ -119,3 +121,62 @@ test("a stored backup with midge_fair_state is restored exactly", async () => {
   expect(info).toMatchObject({ num_pending: 5, num_ack_pending: 0 });
   expect(await finish("OLD", 5)).toEqual([2, 7, 3, 4, 5]);
 }, 60_000);
+
+test("a long backlog on disk is read exactly, past deleted jobs and other subjects", async () => {
+  await using cluster = new ServerCluster({ names: ["n0"] });
+  const start = async (): Promise<NatsConnection> => {
+    await cluster.stopAll("SIGTERM");
+    await cluster.startAll();
+    return await connect({ servers: cluster.urls });
+  };
+  const keys = { T: "tokens:3", H: "header:Tenant" };
+  const expectBacklog = async (client: Probe): Promise<void> => {
+    for (const name of Object.keys(keys)) {
+      const info = await eventually("the last key", async () => {
+        const reply = await client.api(`CONSUMER.INFO.LONG.${name}`);
+        return field(reply, "fair.waiting_keys") === 3 && reply;
+      });
+      expect(info).toMatchObject({
+        num_pending: 7099,
+        fair: {
+          top_keys: [
+            { key: "t1", waiting: 4438 },
+            { key: "t0", waiting: 2660 },
+            { key: "last", waiting: 1 },
+          ],
+        },
+      });
+    }
+  };
+  {
+    await using first = await start();
+    const client = new Probe(first);
+    await client.api("STREAM.CREATE.LONG", { name: "LONG", subjects: ["long.>"] });
+    for (let job = 0; job < 9000; job++) {
+      const isOther = job % 5 === 4 || (job >= 5000 && job < 5125);
+      const tenant = `t${job % 10 < 3 ? 0 : 1}`;
+      const fields = headers();
+      fields.set("Tenant", tenant);
+      first.publish(`long.${isOther ? "other" : "job"}.${tenant}`, "x".repeat(50), {
+        headers: fields,
+      });
+    }
+    await client.request("long.job.last", "", { Tenant: "last" });
+    await client.api("STREAM.MSG.DELETE.LONG", { seq: 3001 });
+    await client.api("STREAM.MSG.DELETE.LONG", { seq: 3006, no_erase: true });
+  }
+  {
+    await using second = await start();
+    const client = new Probe(second);
+    for (const [name, key] of Object.entries(keys)) {
+      const wanted = { name, filter_subject: "long.job.*", metadata: { "midge.fair.key": key } };
+      await client.api(`CONSUMER.CREATE.LONG.${name}`, {
+        stream_name: "LONG",
+        config: { ...durable, ...wanted, durable_name: name },
+      });
+    }
+    await expectBacklog(client);
+  }
+  await using third = await start();
+  await expectBacklog(new Probe(third));
+}, 120_000);

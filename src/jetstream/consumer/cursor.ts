@@ -8,10 +8,12 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { unreadableNow } from "../api-error.ts";
 import {
+  DenseReader,
   findNearby,
   firstExisting,
   isAwaited,
   listedAtOnce,
+  minDenseReads,
   type ReadResult,
   readListed,
   readMessage,
@@ -23,6 +25,13 @@ import type { Scan } from "../stream/scans.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
+
+/**
+ * The rest of the stream is read record by record if at least one in this many messages matches.
+ */
+const denseRatio = 4;
+/** Reading record by record ends after this many consecutive messages that do not match. */
+const maxDenseGap = 64;
 
 /** Clamps a requested start sequence to a safe integer that no stream reaches. */
 export function startSequenceOf(requested: bigint): number {
@@ -405,6 +414,42 @@ export class Cursor implements Backlog {
       }
     }
     return result;
+  }
+
+  /**
+   * Returns a reader for `readDense`, or null unless many of the next messages match. It must be
+   * called directly after `advance`.
+   */
+  denseReader(view: MessageView): DenseReader | null {
+    const stream = this.#stream;
+    const { store } = stream;
+    const next = this.#next;
+    const isDense =
+      stream.visibleSequence - next >= minDenseReads &&
+      this.#lasts === null &&
+      next >= (store.tier?.firstLocalSequence ?? 0) &&
+      !isAwaited(store, next) &&
+      (this.#basis + stream.storedFor(this.#listener)) * denseRatio >=
+        store.state.lastSequence - next;
+    return isDense ? new DenseReader(store, next, view) : null;
+  }
+
+  /** Like `readInSequence`, but after "absent" that must search for the message. */
+  readDense(reader: DenseReader, view: MessageView): ReadResult {
+    const { store, visibleSequence } = this.#stream;
+    const { filter } = this.#listener;
+    for (let left = maxDenseGap; left > 0; left--) {
+      const sequence = store.nextPresent(this.#next);
+      const result = sequence > visibleSequence ? "absent" : reader.read(sequence);
+      if (
+        result !== "found" ||
+        filter.matchesAt(view.bytes, view.subjectStart, view.subjectLength)
+      ) {
+        return result;
+      }
+      this.#next = sequence + 1;
+    }
+    return "absent";
   }
 
   /**

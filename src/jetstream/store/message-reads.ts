@@ -44,6 +44,44 @@ export function describeMessage(
   }
 }
 
+/** Fewer messages than this are not worth a `DenseReader`, which begins at the start of a block. */
+export const minDenseReads = 2048;
+
+/**
+ * Reads many nearby messages in ascending order, without caching or indexing their blocks. It is
+ * valid until anything else reads a log.
+ */
+export class DenseReader {
+  readonly #store: MessageStore;
+  readonly #view: MessageView;
+  readonly #pass: ReturnType<NonNullable<MessageStore["beginPass"]>>;
+
+  constructor(store: MessageStore, from: number, view: MessageView) {
+    this.#store = store;
+    this.#view = view;
+    this.#pass = store.beginPass?.(from, view) ?? null;
+  }
+
+  /** Like `readMessage` or, if the view needs no content, `describeMessage`. */
+  read(sequence: number): ReadResult {
+    const store = this.#store;
+    const view = this.#view;
+    try {
+      if (!store.isPresent(sequence)) {
+        return resultOf(store, false, sequence, sequence + 1);
+      }
+      if (this.#pass?.describe(sequence, view) === true) {
+        return "found";
+      }
+    } catch (failure) {
+      return unavailableOrRethrow(failure);
+    }
+    return view.needsContent
+      ? readMessage(store, sequence, view)
+      : describeMessage(store, sequence, view);
+  }
+}
+
 /**
  * Like `readMessage` for `sequences[at]`. If that needs a download or a load, those of the
  * following messages start too, since they may be far apart. Sequences that are not positive are

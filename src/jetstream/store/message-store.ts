@@ -331,6 +331,11 @@ export interface MessageStore {
    * Returns the sequence after them, which is `from` if none are stored. Throws like `describe`.
    */
   loadHeads?(from: number, view: MessageView): number;
+  /** For one step of a long scan; see `DenseReader`. Returns null if `from` is remote. */
+  beginPass?(
+    from: number,
+    view: MessageView,
+  ): { describe(sequence: number, into: MessageView): boolean } | null;
   /**
    * Returns a sequence up to `below`, before which the messages cost at most `maxBytes` together.
    * It may be lower than necessary. Never throws.

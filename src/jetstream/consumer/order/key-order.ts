@@ -8,8 +8,10 @@
 import { assert } from "../../../base/assert.ts";
 import { millisPerSecond } from "../../../base/time-units.ts";
 import {
+  DenseReader,
   describeMessage,
   isAwaited,
+  minDenseReads,
   type ReadResult,
   readMessage,
 } from "../../store/message-reads.ts";
@@ -86,6 +88,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
    * have.
    */
   #unreadFrom = 0;
+  /** Set only during a loop of reads, because any other read invalidates it. */
+  #dense: DenseReader | null = null;
   /** First deliveries wait until the recovered state, or a purge, is durable. */
   #phase: "readingOccupants" | "syncing" | "running" = "readingOccupants";
   #awaitsPurge = false;
@@ -227,7 +231,9 @@ export class KeyOrder implements CursorOrder, CoreOrder {
 
   #readAllNew(): ReadResult | "later" {
     ahead.needsContent = !this.#messageKey.followsFromSubject;
-    return this.#readNew(ahead);
+    const result = this.#readNew(ahead);
+    this.#dense = null;
+    return result;
   }
 
   /**
@@ -239,7 +245,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     const queues = this.#queues;
     this.#limit = "";
     for (let reads = 1; this.#mayRead(reads); reads++) {
-      const result = cursor.readInSequence(view);
+      const result = this.#readInSequence(view);
       if (result !== "found") {
         return result;
       }
@@ -255,9 +261,22 @@ export class KeyOrder implements CursorOrder, CoreOrder {
         return "absent";
       }
       this.#addToBacklog(known ?? queues.add(this.#offeredHash), view);
+      if (this.isFair && reads % readsAtATime === 1) {
+        this.#dense ??= cursor.denseReader(view);
+      }
     }
     owner.wantPump();
     return "later";
+  }
+
+  #readInSequence(view: MessageView): ReadResult | "later" {
+    const { cursor } = this.#core;
+    const result = this.#dense === null ? "absent" : cursor.readDense(this.#dense, view);
+    if (result !== "absent") {
+      return result;
+    }
+    this.#dense = null;
+    return cursor.readInSequence(view);
   }
 
   #addToBacklog(key: Key, view: MessageView): void {
@@ -290,6 +309,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       return;
     }
     const { subject } = view;
+    this.#dense = null;
     const totals = attemptRead(() => store.subjectTotals(subject));
     if (totals === null || totals === "unavailable" || isAwaited(store, 0)) {
       return;
@@ -482,6 +502,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     if (this.#retry.isBackingOff || this.#core.isRefiltering) {
       return;
     }
+    this.#takeSteps();
+    this.#dense = null;
+  }
+
+  #takeSteps(): void {
     const { owner, deps } = this.#core;
     for (let reads = 1; this.#mayRead(reads); reads++) {
       const result = this.#step();
@@ -510,6 +535,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     if (this.#unreadFrom > 0) {
       return this.#readNextBacklogged();
     }
+    this.#dense = null;
     const { size } = this.#queues;
     const sequence = this.#queues.nextToRefill();
     if (sequence === 0) {
@@ -576,6 +602,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   /** Queues the next unread backlogged message for its key. */
   #readNextBacklogged(): ReadResult {
     const sequence = this.#state.backlogged.nextPresent(this.#unreadFrom);
+    if (this.#dense === null && this.isFair && sequence > 0 && this.backlogged >= minDenseReads) {
+      ahead.needsContent = !this.#messageKey.followsFromSubject;
+      this.#dense = new DenseReader(this.#core.deps.stream.store, sequence, ahead);
+    }
     const result = sequence < 0 ? "absent" : this.#readBacklogged(sequence);
     if (result === "found") {
       const hash = this.#messageKey.hashOf(this.#keyView);
@@ -593,7 +623,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
    */
   #readBacklogged(sequence: number): ReadResult {
     const { ledger, owner } = this.#core;
-    const result = this.#readKey(sequence);
+    const result = this.#dense?.read(sequence) ?? this.#readKey(sequence);
     const { bytes, subjectStart, subjectLength } = this.#keyView;
     if (result === "absent") {
       ledger.dropBacklogged(sequence);
