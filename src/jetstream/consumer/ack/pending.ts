@@ -11,6 +11,8 @@ const keptCapacity = 4096;
  * An entry that is added out of order shifts at most this many others. Otherwise holes are made.
  */
 const maxShifted = 128;
+/** The same limit for a table without holes, which needs no search for one. */
+const maxShiftedToEnd = 512;
 /**
  * The share of live entries up to which a window can supply holes. It falls each time the window is
  * doubled, so that large windows are rarely needed.
@@ -466,6 +468,10 @@ export class Pending {
 
   /** Returns the index of the gap, or -1 if no hole is near. */
   #shiftToHole(index: number): number {
+    if (this.#size === this.#end - this.#head && this.#end - index <= maxShiftedToEnd) {
+      this.#move(index + 1, index, this.#end++);
+      return index;
+    }
     const flags = this.#flags;
     for (let below = index - 1, above = index; above <= index + maxShifted; below--, above++) {
       // The entry at `index` may be the hole of an earlier delivery of this sequence, which must be
