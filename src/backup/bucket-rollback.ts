@@ -3,12 +3,13 @@
 // A bucket with more keys than the table holds is read once or twice for each share of its keys.
 
 import { textOfBytes } from "../base/text.ts";
+import { apiErrorCode } from "../client/api-request.ts";
 import { eachConcurrently, maxConcurrentRequests } from "../client/concurrency.ts";
 import type { ArchiveEntry } from "../formats/archive-reader.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { matches } from "../subjects/overlap.ts";
 import { isValidSubject } from "../subjects/subject.ts";
-import type { BackupApi } from "./backup-api.ts";
+import { type BackupApi, RequestError } from "./backup-api.ts";
 import { backupError } from "./backup-deps.ts";
 import { type BackupDirectory, type Point, timeText } from "./backup-directory.ts";
 import { KeyQueue, KeyTable, keyState } from "./key-table.ts";
@@ -139,7 +140,15 @@ class BucketRollback {
     if (this.#keys.isOverfull()) {
       return null;
     }
-    const config = await this.#api.retrying(() => this.#readBucket());
+    const config = await this.#api
+      .retrying(() => this.#readBucket())
+      .catch((failure: unknown) => {
+        throw failure instanceof RequestError && failure.apiCode === apiErrorCode.noStream
+          ? backupError(
+              `bucket ${this.#request.bucket} does not exist: use backup restore with its stream ${this.#saved.name}`,
+            )
+          : failure;
+      });
     return this.#keys.isOverfull() ? null : config;
   }
 
@@ -339,9 +348,14 @@ function halvesOf(share: Share): readonly Share[] {
 
 function savedBucket(directory: BackupDirectory, { point, bucket }: RollbackRequest): SavedStream {
   const name = `KV_${bucket}`;
-  const saved = directory.read(point).streams.find((stream) => stream.name === name);
+  const { streams: all } = directory.read(point);
+  const saved = all.find((stream) => stream.name === name);
   if (saved === undefined) {
-    throw backupError(absenceText(directory, point, name));
+    throw backupError(
+      bucket.startsWith("KV_") && all.some((stream) => stream.name === bucket)
+        ? `rollback takes the name of the bucket, which is ${bucket.slice("KV_".length)}`
+        : absenceText(directory, point, name),
+    );
   }
   if (!saved.exact) {
     const advice = earlierPointAdvice(directory, point, ({ streams }) =>

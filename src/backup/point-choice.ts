@@ -58,8 +58,11 @@ export function earlierPoint(
 }
 
 export function absenceText(directory: BackupDirectory, point: Point, name: string): string {
-  const advice = earlierPointAdvice(directory, point, ({ streams }) =>
-    streams.some((stream) => stream.name === name),
-  );
+  const buckets = [`KV_${name}`, `OBJ_${name}`];
+  const bucket = directory.read(point).streams.find((stream) => buckets.includes(stream.name));
+  const advice =
+    earlierPointAdvice(directory, point, ({ streams }) =>
+      streams.some((stream) => stream.name === name),
+    ) || (bucket === undefined ? "" : `: the stream of that bucket is ${bucket.name}`);
   return `the point from ${timeText(point)} has no stream ${name}${advice}`;
 }

@@ -165,6 +165,21 @@ test("a long list of keys is printed in parts, which form one JSON object", () =
     expect([keys.length, keys.at(-1).key, unchanged]).toEqual([10_001, "last", 0]);
   }));
 
+test("the errors lead from a deleted bucket to the command and the name that restore it", () =>
+  BackupWorld.play(1, 1, async (world) => {
+    await world.addStream("KV_b", keyValueConfig("b"));
+    const { time } = await world.create();
+    await world.api("STREAM.DELETE.KV_b");
+    for (const [words, advice] of [
+      ["rollback KV_b", "rollback takes the name of the bucket, which is b"],
+      ["rollback b", "bucket b does not exist: use backup restore with its stream KV_b"],
+      ["restore b", "has no stream b: the stream of that bucket is KV_b"],
+    ] as const) {
+      expect(await world.failed(`${words} --at ${time}`)).toContain(advice);
+    }
+    await world.done(`restore KV_b --at ${time}`);
+  }));
+
 test("a rollback with --keys changes no other key", () =>
   BackupWorld.play(1, 1, async (world) => {
     await world.addStream("KV_b", keyValueConfig("b"));
