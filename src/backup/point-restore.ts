@@ -19,6 +19,7 @@ import { type RestoreOptions, restoredConfig, savedConfigOf } from "./restored-c
 import { awaitReplicas } from "./restored-replicas.ts";
 import { copiesBeforeOrigins } from "./stream-order.ts";
 import { type UploadedStream, uploadStream } from "./stream-upload.ts";
+import { lackingStreamsText } from "./vanished-streams.ts";
 
 export interface RestoreRequest extends RestoreOptions {
   readonly point: Point;
@@ -129,7 +130,7 @@ async function requireRestorable(
 function chosenStreams(
   directory: BackupDirectory,
   manifest: Manifest,
-  { point, names, copyName }: RestoreRequest,
+  { point, hasTime, names, copyName }: RestoreRequest,
 ): readonly SavedStream[] {
   const absent = names.find((name) => !manifest.streams.some((saved) => saved.name === name));
   if (absent !== undefined) {
@@ -147,6 +148,11 @@ function chosenStreams(
   if (names.length === 0 && manifest.selected) {
     const advice = earlierPointAdvice(directory, point, isWhole);
     directory.deps.warn(`${title} has only the streams that --streams selected${advice}`);
+  } else if (names.length === 0 && !hasTime) {
+    const lacking = lackingStreamsText(directory, point, manifest);
+    if (lacking !== null) {
+      directory.deps.warn(lacking);
+    }
   }
   if (!manifest.consistent && streams.length > 1) {
     directory.deps.warn(`${title} may lack jobs that were moving between its streams`);

@@ -135,6 +135,30 @@ test("mirrors, copies and the streams of MQTT are not advanced", () =>
     );
   }));
 
+test("a restore of the newest point names the streams that the account had lost before it", () =>
+  BackupWorld.play(1, 1, async (world) => {
+    await world.addStream("A");
+    await world.addStream("B");
+    await world.create();
+    const whole = await world.create();
+    for (const name of ["A", "B"]) {
+      await world.api(`STREAM.DELETE.${name}`);
+    }
+    // The schedule continues, while applications create streams on the empty servers.
+    await world.addStream("BRIEF");
+    await world.create();
+    await world.api("STREAM.DELETE.BRIEF");
+    await world.addStream("NEW");
+    const { time } = await world.create();
+    expect(await world.done("restore", spare)).toContain(
+      `lacks 2 streams of an earlier point (A, B): unless they were deleted on purpose, try --at ${whole.time}`,
+    );
+    for (const words of ["NEW", `--at ${time}`]) {
+      await world.api("STREAM.DELETE.NEW", "", spare);
+      expect(await world.done(`restore ${words}`, spare)).not.toContain("warning");
+    }
+  }));
+
 test("a point without its packs restores nothing, and the last whole point is named", () =>
   BackupWorld.play(1, 1, async (world) => {
     await world.addStream("A");
