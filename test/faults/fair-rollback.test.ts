@@ -182,9 +182,9 @@ describe.skipIf(previousReleaseProblem(previousRelease) !== null)("the previous 
             if (field(info, "cluster.leader") === server) {
               return true;
             }
-            await client.api(`STREAM.LEADER.STEPDOWN.${name}`, {
-              placement: { preferred: server },
-            });
+            // It is sent once, because it is refused if the server has become the leader meanwhile.
+            const request = JSON.stringify({ placement: { preferred: server } });
+            await client.connection.request(`$JS.API.STREAM.LEADER.STEPDOWN.${name}`, request);
             return false;
           }),
         );
