@@ -80,7 +80,13 @@ func purgeRows(suffix string, times int) {
 		for k, each := range []int{r1 * times, r3 * times} {
 			addBulk(name+suffix, 1+2*k, each, func(r *rig) step {
 				s := r.stream(c, 0)
-				r.pour((r.total+1)*each, smallOn(func(i int) string { return subject(i, r.total+1) }))
+				size := 100
+				if strings.Contains(name, "512") {
+					size = 512
+				}
+				r.pour((r.total+1)*each, func(i int) *nats.Msg {
+					return &nats.Msg{Subject: subject(i, r.total+1), Data: body(i, size)}
+				})
 				if strings.HasSuffix(name, "consumer") {
 					must(s.CreateConsumer(ctx, consumer{Durable: "c", FilterSubject: "s.*.3"}))
 				}
@@ -96,6 +102,7 @@ func purgeRows(suffix string, times int) {
 		check(s.Purge(ctx, jetstream.WithPurgeSequence(uint64((i+1)*each+1))))
 	}
 	add("purge-sequence", 20000, 4000, config{}, repeating, toSequence)
+	add("purge-sequence-512", 20000, 4000, config{}, repeating, toSequence)
 	add("purge-sequence-one-subject", 20000, 0, config{}, func(int, int) string { return "s.x" }, toSequence)
 	add("purge-sequence-keys", 5000, 0, config{}, func(i, _ int) string { return ownSubject(i) }, toSequence)
 	add("purge-sequence-memory", 10000, 0, config{Storage: jetstream.MemoryStorage}, repeating, toSequence)
@@ -107,14 +114,21 @@ func purgeRows(suffix string, times int) {
 		check(s.Purge(ctx, jetstream.WithPurgeKeep(uint64(left))))
 	})
 	interleaved := func(i, steps int) string { return fmt.Sprintf("s.%d.%d", i%steps, i/steps%100) }
-	add("purge-interleaved", 10000, 2000, config{}, interleaved, func(_ *rig, s jetstream.Stream, i, _, _ int) {
+	byWildcard := func(_ *rig, s jetstream.Stream, i, _, _ int) {
 		check(s.Purge(ctx, jetstream.WithPurgeSubject(fmt.Sprintf("s.%d.*", i))))
-	})
+	}
+	add("purge-interleaved", 10000, 2000, config{}, interleaved, byWildcard)
+	add("purge-interleaved-512", 10000, 0, config{}, interleaved, byWildcard)
 	add("purge-long-subject", 10000, 0, config{}, func(i, steps int) string { return fmt.Sprintf("s.%d", i%steps) }, func(_ *rig, s jetstream.Stream, i, _, _ int) {
 		check(s.Purge(ctx, jetstream.WithPurgeSubject(fmt.Sprintf("s.%d", i))))
 	})
 	add("lower-max-msgs", 10000, 2000, config{}, repeating, func(r *rig, s jetstream.Stream, _, _, left int) {
 		r.reconfigure(s, func(c *config) { c.MaxMsgs = int64(left) })
+	})
+	equallyLong := func(i, _ int) string { return fmt.Sprintf("s.%03d", i%1000) }
+	add("lower-max-bytes-512", 10000, 2000, config{}, equallyLong, func(r *rig, s jetstream.Stream, _, _, left int) {
+		state := stateOf(s)
+		r.reconfigure(s, func(c *config) { c.MaxBytes = int64(state.Bytes/state.Msgs) * int64(left) })
 	})
 	add("lower-per-subject", 5000, 0, config{}, repeating, func(r *rig, s jetstream.Stream, _, _, left int) {
 		r.reconfigure(s, func(c *config) { c.MaxMsgsPerSubject = int64(left / 1000) })
@@ -218,6 +232,13 @@ func publishFeatureRows(suffix string, times int) {
 			}
 		}
 	}
+	addBulk("publish-growing-512"+suffix, 1, 20000*times, func(r *rig) step {
+		r.stream(config{}, 0)
+		data := body(0, 512)
+		return func(int) {
+			r.pour(20000*times, func(i int) *nats.Msg { return &nats.Msg{Subject: subject(i), Data: data} })
+		}
+	})
 	add("max-bytes", 60, 30, config{MaxBytes: int64(existing * 256)}, holding(func(now jetstream.StreamState) bool {
 		return now.Bytes <= uint64(existing*256) && now.Msgs > uint64(existing/2)
 	}))
