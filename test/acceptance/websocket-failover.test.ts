@@ -38,10 +38,13 @@ test.skipIf(process.platform === "win32")(
         urls: ["${first.websocketUrl}", "ws://127.0.0.1:${port}"]
         no_randomize: true, first_info_timeout: "30s"
       }] }`,
+      monitoring: true,
     });
     const hasLogged = (text: string) => (): boolean => leaf.log().includes(text);
     const isReplaced = hasLogged("Replacing the link");
     await waitUntil("the link", () => hasLeaf(first), waitMillis);
+    // The hub counts the link before the leaf node has its reply.
+    await waitUntil("the end of the handshake", () => hasLeaf(leaf), waitMillis);
     using _thaw = { [Symbol.dispose]: () => first.signal("SIGCONT") };
 
     first.signal("SIGSTOP");
