@@ -180,7 +180,10 @@ export class LogWriter {
     if (block !== null) {
       const leftOut = Math.min(content.sequence - this.nextSequence, maxSkippedSequences);
       writeMessage(block.bytes, block.view, offset, content, subject, leftOut, back, this.#copy);
-      this.#reader.heads.onWritten(block, offset, length);
+      const { heads } = this.#reader;
+      if (heads.open?.addLinked(content, length, back) !== true) {
+        heads.onWritten(block, offset, length);
+      }
       if (block.isLarge) {
         // Compute the checksum while the data is still in the CPU cache.
         this.#sum(block);

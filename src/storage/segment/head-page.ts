@@ -8,7 +8,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Cached } from "../block/block-cache.ts";
 import type { Records } from "../block/single-record.ts";
-import { fieldOffset, readMicros, readUint64 } from "../log/record.ts";
+import { fieldOffset, type MessageContent, readMicros, readUint64 } from "../log/record.ts";
 
 /** A row's 32-bit words. Sequences and times are relative to the page's first message. */
 const word = {
@@ -208,26 +208,26 @@ export class HeadPage implements Cached {
    * subject is on the page, and there is space for its row. Returns false if `add` must be used.
    * The back link of a new record comes from the index, so the subjects need no comparison.
    */
-  addLinked(view: DataView, at: number): boolean {
-    const count = this.#count;
+  addLinked(content: MessageContent, length: number, back: number): boolean {
+    const count = this.#count | 0;
     const offset = (this.end - this.first) | 0;
-    const back = view.getInt32(at + fieldOffset.back, true);
-    const headerLength = view.getInt32(at + fieldOffset.headerLength, true);
-    const micros = readMicros(view, at + fieldOffset.timeMicros) - this.#firstMicros;
+    const headerLength = content.headerLength | 0;
+    const micros = content.timeMicros - this.#firstMicros;
     const time = micros | 0;
+    const rows = this.#rows;
+    const at = (count * rowWords) | 0;
     if (
       !(back === 1 || (back > 1 && back <= count && offset === count)) ||
-      readUint64(view, at + fieldOffset.sequence) !== this.end ||
-      count * rowWords === this.#rows.length ||
+      content.sequence !== this.end ||
+      at === rows.length ||
       (offset | headerLength) > maxHalf ||
       time !== micros ||
-      readUint64(view, at + fieldOffset.expiresMicros) !== 0 ||
-      view.getUint16(at + fieldOffset.restNanos, true) !== 0
+      content.expiresMicros !== 0 ||
+      content.restNanos !== 0
     ) {
       return false;
     }
-    const subject = (this.#rows[(count - back) * rowWords + word.parts] ?? 0) & maxHalf;
-    const length = view.getInt32(at + fieldOffset.length, true);
+    const subject = (rows[(at - back * rowWords + word.parts) | 0] ?? 0) & maxHalf;
     this.#append(offset, time, length, subject | (headerLength << 16), back);
     return true;
   }
@@ -285,8 +285,8 @@ export class HeadPage implements Cached {
   }
 
   #addRow(offset: number, time: number, length: number, parts: number, back: number): void {
-    const row = this.#count++;
-    const at = row * rowWords;
+    const row = this.#count++ | 0;
+    const at = (row * rowWords) | 0;
     if (at === this.#rows.length) {
       this.#rows = copied(this.#rows, new Int32Array(2 * at));
       this.#rare &&= copied(this.#rare, new Float64Array(4 * row));

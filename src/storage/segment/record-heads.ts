@@ -44,6 +44,10 @@ const found: RecordHead = new RecordHead();
 export class RecordHeads {
   /** `prepare` has dealt with the sequences below this one. */
   preparedBelow = 0;
+  /**
+   * The page that collects the active segment's heads. It may have left the cache in this batch.
+   */
+  open: HeadPage | null = null;
   readonly #deps: LogDeps;
   #written: HeadPages | null = null;
   /** Null until a removal has had to read. */
@@ -83,22 +87,21 @@ export class RecordHeads {
   /** If `isFull`, the batch goes into a new segment, which is expected to resemble `active`. */
   onBatchBegun({ live, liveBytes }: Segment, isFull: boolean, { minBytes }: SegmentLimits): void {
     this.#beginsPage ||= isFull;
+    this.open = null;
     if (isFull || !this.#isCollecting) {
       this.#isCollecting =
         liveBytes >= minBytes * minCollectedShare && liveBytes >= live * minCollectedBytes;
     }
   }
 
-  /** Called for each message record that is added to the log. */
+  /** Called for each message record that is added to the log, unless `open` has taken it. */
   onWritten(block: RecordBytes, at: number, length: number): void {
-    if (this.#isCollecting && !this.#beginsPage && this.#written?.last?.addLinked(block.view, at)) {
-      return;
-    }
     const isWanted = this.#isCollecting || this.#read !== null;
     if (length > maxShortBytes || (isWanted && this.#written?.isFull !== true)) {
       this.#written ??= new HeadPages(this.#deps.cache.heads);
       if (this.#written.add(added.read(block, at), this.#beginsPage)) {
         this.#beginsPage = false;
+        this.open = this.#isCollecting ? (this.#written.last ?? null) : null;
       }
     }
   }
