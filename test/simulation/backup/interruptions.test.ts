@@ -15,7 +15,8 @@ async function history(world: BackupWorld): Promise<Map<string, readonly StoredM
     await world.put(`s.${round}`, `<kept ${round}>`);
     await world.put("s.replaced", `<replaced ${round}>`);
     if (round < 3) {
-      await world.cluster.pause(round === 1 ? 60_000 : 0);
+      // The later points must stay younger than this gap while a test tries every step.
+      await world.cluster.pause(round === 1 ? 180_000 : 0);
       points.set((await world.create()).time, await world.messages("S"));
     }
   }
@@ -58,9 +59,9 @@ test.each<[string, Ending]>([
   ["create", "kill"],
   ["create", "power loss"],
   ["create", "full disk"],
-  ["prune --keep 59s", "kill"],
-  ["prune --keep 59s", "power loss"],
-  ["prune --keep 59s", "full disk"],
+  ["prune --keep 179s", "kill"],
+  ["prune --keep 179s", "power loss"],
+  ["prune --keep 179s", "full disk"],
 ])(
   "every listed point is whole after %s meets a %s at any step",
   (words, ending) =>
