@@ -15,6 +15,8 @@ const perSubject = 3;
 const maxRemovedPerCommit = 17 * maxRemovalsPerStep;
 /** Expiry does not read the messages that it removes, so its steps are larger. */
 const maxExpired = 5000;
+/** A range of a stream with this many subjects. One commit applies up to four. */
+const maxRanged = 2048;
 const maxExamined = 2100;
 const second = 1_000_000_000n;
 
@@ -23,7 +25,8 @@ const second = 1_000_000_000n;
  * an unreplicated stream.
  */
 const updates: readonly (readonly [string, Partial<StreamConfig>, number, number])[] = [
-  ["max_msgs", { maxMessages: 7 }, 7, maxRemovalsPerStep],
+  ["max_msgs", { maxMessages: 7 }, 7, maxRanged],
+  ["max_msgs with schedules", { maxMessages: 7, allowSchedules: true }, 7, maxRemovalsPerStep],
   ["max_bytes", { maxBytes: 7 * 36 }, 7, maxRemovalsPerStep],
   ["max_msgs_per_subject", { maxMessagesPerSubject: 1 }, subjects + 1, maxRemovalsPerStep],
   ["max_age", { maxAgeNanos: second }, 1, maxExpired],
@@ -98,8 +101,9 @@ describe.each([
       keptWhenConfirmed = state.messages;
     });
     rig.time.turn();
+    const maxPerCommit = maxRemoved === maxRanged ? 4 * maxRanged : maxRemovedPerCommit;
     expect(Math.max(...turns.map(({ removed }) => removed))).toBeLessThanOrEqual(
-      Rig === ManualCommitRig ? Math.max(maxRemoved, maxRemovedPerCommit) : maxRemoved,
+      Rig === ManualCommitRig ? Math.max(maxRemoved, maxPerCommit) : maxRemoved,
     );
     expect(Math.max(...turns.map((turn) => turn.examined))).toBeLessThanOrEqual(maxExamined);
     expect(keptWhenConfirmed).toBe(kept);
