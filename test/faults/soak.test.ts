@@ -56,7 +56,10 @@ test("memory and sockets after a soak are what they were before", async () => {
   }
   await waitUntil("the sockets' end", () => server.openSockets() <= idle + 2);
   expect((server.memoryBytes() - before) / mebibyte).toBeLessThan(marginMebibytes);
+  // A connection may be listed for a moment after its socket has closed.
+  await waitUntil("the connections' end", async () => {
+    return (await server.page("/varz"))["connections"] === 0;
+  });
   const varz = await server.page("/varz");
-  expect(varz["connections"]).toBe(0);
   expect(varz["subscriptions"]).toBeLessThan(120);
 }, 60_000);
