@@ -143,7 +143,7 @@ func (w row) measure(side int, awaitOthers func()) (c cost) {
 	cold := run(1)
 	run(*warmUp)
 	awaitOthers()
-	c = run(*rounds)
+	r.profile(w.name, func() { c = run(*rounds) })
 	// The PINGs cost CPU time, so they get a round of their own.
 	c.pauseMillis = r.longestPause(func() { run(1) }).Seconds() * 1000
 	c.cold, c.peakMiB = cold.cpu, r.peakMiB()
