@@ -196,6 +196,7 @@ func coreRows() {
 	for _, topology := range strings.Fields("plain tls ws permissions mapping stream-import route leaf gateway") {
 		add("pubsub-"+topology, 200, 100, 1, pubsub(topology, 100, 256, 1, nil))
 	}
+	add("pubsub-route-16k", 100, 32, 1, pubsub("route", 32, 16384, 1, nil))
 	add("pubsub-route-s2-4k", 200, 32, 1, pubsub("route-s2", 32, 4096, 1, nil))
 	add("pubsub-ws-deflate", 100, 5, 1, pubsub("ws-deflate", 5, 1024, 1, nil))
 	add("pubsub-tls-64k", 50, 8, 1, pubsub("tls", 8, 65536, 1, nil))

@@ -1,4 +1,4 @@
-// This file defines the rows in which JSON is compressed or encrypted.
+// This file defines the rows in which large JSON messages are stored: plain, compressed or encrypted.
 
 package main
 
@@ -53,6 +53,7 @@ func replayPayloads(c config, size int) func(*rig) step {
 }
 
 func payloadRows() {
+	addJetStream("publish-16k", 100, 50, payloadBatch, 1, publishPayloads(config{}, 16384))
 	s2 := config{Compression: jetstream.S2Compression}
 	addJetStream("compressed-publish-1k", 400, 0, payloadBatch, 1, publishPayloads(s2, 1024))
 	for _, store := range []struct {
