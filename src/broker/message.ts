@@ -3,7 +3,8 @@
 // be retained.
 
 import { utf8Text } from "../base/bytes.ts";
-import { textAt, utf8Bytes } from "../base/text.ts";
+import { passingBytes } from "../base/passing-bytes.ts";
+import { textAt } from "../base/text.ts";
 import { TextCache } from "../base/text-cache.ts";
 import type { HandoffRows, PublishOptions } from "../wasm/fabric.ts";
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "../wasm/fabric-handles.ts";
@@ -187,12 +188,12 @@ export class PassingMessage {
   }
 }
 
-/** Encodes a text body as UTF-8, and returns a byte body unchanged. */
+/** Encodes a text body as `passingBytes`, to be copied at once. Returns a byte body unchanged. */
 export function messageBytes(body: Uint8Array | string): Uint8Array {
   if (typeof body !== "string") {
     return body;
   }
-  return body === "" ? noBytes : utf8Bytes(body);
+  return body === "" ? noBytes : passingBytes(body);
 }
 
 /** Returns a copy of the message's reply subject. */

@@ -1,8 +1,8 @@
 // Sends the replies to system requests, with the server stamp and compressed on request. Only gzip
 // is supported; a request that accepts only other encodings gets a reply marked as `identity`.
 
+import { passingBytes, passingBytesOfPieces } from "../base/passing-bytes.ts";
 import type { JobQueue } from "../base/scheduler.ts";
-import { utf8Bytes } from "../base/text.ts";
 import type { InternalPublishOptions } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
@@ -44,7 +44,7 @@ export interface SystemParts extends Pick<Host, "clock" | "timers"> {
  * interest.
  */
 export interface SystemChannel {
-  /** Returns the number of receivers; each remote server counts as one. */
+  /** Copies the body at once. Returns the number of receivers; each remote server counts as one. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**
    * Whether a receiver was too full for what was published. If so, `onWritable` is called once,
@@ -88,7 +88,7 @@ export class Replies {
     if (isGradual(content.data)) {
       this.#sendGradually(reply, encoding, goJson(server), jsonPieces(content.data));
     } else {
-      this.#publish(reply, encoding, goJson({ server, ...content }));
+      this.#publish(reply, encoding, passingBytes(goJson({ server, ...content })));
     }
   }
 
@@ -100,24 +100,27 @@ export class Replies {
     pieces: Iterator<string, unknown>,
   ): void {
     const work = this.#work;
-    let data = "";
+    const text = [`{"server":${server},"data":`];
     work.begin("system reply", () => {
       for (let piece = pieces.next(); piece.done !== true; piece = pieces.next()) {
-        data += piece.value;
+        if (piece.value !== "") {
+          text.push(piece.value);
+        }
         if (work.isSpent) {
           return true;
         }
       }
-      this.#publish(reply, encoding, `{"server":${server},"data":${data}}`);
+      text.push("}");
+      this.#publish(reply, encoding, passingBytesOfPieces(text));
       return false;
     });
   }
 
-  #publish(reply: string, encoding: string, body: string): void {
+  #publish(reply: string, encoding: string, body: Uint8Array): void {
     if (encoding === "") {
       this.#channel.publish(reply, body);
     } else if (encoding.includes("gzip") && this.#compression) {
-      const packed = this.#compression.gzip(utf8Bytes(body));
+      const packed = this.#compression.gzip(body);
       this.#channel.publish(reply, packed, { headers: encodedAs("gzip") });
     } else {
       this.#channel.publish(reply, body, { headers: encodedAs("identity") });

@@ -3,7 +3,8 @@
 // DeliveryTrace records the deliveries.
 
 import type { Account } from "../../accounts/account.ts";
-import { textAt, utf8Bytes } from "../../base/text.ts";
+import { passingBytes } from "../../base/passing-bytes.ts";
+import { textAt } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { headerBlock, withOnlyHeader } from "../../protocol/headers.ts";
@@ -374,7 +375,7 @@ export class MessageTraces {
     if (this.accountClient === null || !account.isOpen) {
       return;
     }
-    const plain = utf8Bytes(record.json(this.accountClient.stamp()));
+    const plain = passingBytes(record.json(this.accountClient.stamp()));
     if (plain.length > maxRecordBytes) {
       refusals.logError(`a trace of ${plain.length} bytes was not sent`);
       return;

@@ -83,16 +83,22 @@ function linesOf(block: string): Lines {
   return lines;
 }
 
-/** Sorts the keys, as Go's encoder does. The result has no prototype, so that any key is valid. */
+/**
+ * Sorts the keys, as Go's encoder does. The result is an ordinary object, because JSON.stringify is
+ * many times slower for a document that contains an object without a prototype.
+ */
 function readableHeaders(lines: Lines): Readonly<Record<string, readonly string[]>> {
-  const headers: Record<string, string[]> = Object.create(null);
+  const headers: [string, string[]][] = [];
   const sorted = lines.length > 1 ? lines.toSorted((a, b) => compareText(a[0], b[0])) : lines;
   for (const line of sorted) {
-    const values = headers[line[0]] ?? [];
-    values.push(line[1]);
-    headers[line[0]] = values;
+    const last = headers.at(-1);
+    if (last?.[0] === line[0]) {
+      last[1].push(line[1]);
+    } else {
+      headers.push([line[0], [line[1]]]);
+    }
   }
-  return headers;
+  return Object.fromEntries(headers);
 }
 
 function afterWhitespace(text: string, start: number): number {

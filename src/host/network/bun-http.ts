@@ -2,8 +2,8 @@
 // arrives, unless the handler returns a promise. A long response is produced over several turns.
 
 import { concatBytes } from "../../base/bytes.ts";
-import type { Gradual } from "../../base/gradual.ts";
 import { type LoadCause, loadKind } from "../../base/load-cause.ts";
+import { passingBytesOfPieces } from "../../base/passing-bytes.ts";
 import type {
   Http,
   HttpAddress,
@@ -62,10 +62,12 @@ function responseTo(
     header: (name) => request.headers.get(name) ?? "",
     body: (maxBytes) => bytesWithin(request, maxBytes),
   };
-  const send = (response: HttpResponse): Response | Promise<Response> =>
-    load.charge(cause, () => sent(request, response));
-  const answered = load.charge(cause, () => handler(incoming));
-  return answered instanceof Promise ? answered.then(send) : send(answered);
+  return load.charge(cause, () => {
+    const answered = handler(incoming);
+    return answered instanceof Promise
+      ? answered.then((response) => load.charge(cause, () => sent(request, response)))
+      : sent(request, answered);
+  });
 }
 
 /** The requests of one program on one host count as one client. */
@@ -99,9 +101,15 @@ function sent(
   if (body instanceof Uint8Array) {
     return new Response(new Uint8Array(body), init);
   }
-  return bodyOf(body[Symbol.iterator](), request.signal).then(
-    (content) => new Response(content, init),
-  );
+  const pieces = body[Symbol.iterator]();
+  const { cause } = load;
+  const respond = (part: Part): Response =>
+    new Response(
+      part.isLast ? passingBytesOfPieces(part.pieces) : streamOf(part, pieces, cause),
+      init,
+    );
+  const first = nextPart(pieces, firstPartLength, request);
+  return first instanceof Promise ? first.then(respond) : respond(first);
 }
 
 /**
@@ -201,33 +209,26 @@ export class BunHttp implements Http {
 }
 
 /**
- * Generates a lazy response body, a few pieces per turn. The result is a string if the text fits in
- * the first part. Otherwise it is a stream, which advances no faster than the client reads.
+ * Generates the rest of a lazy response body that does not fit in its first part. The stream
+ * advances no faster than the client reads.
  */
-async function bodyOf(
+function streamOf(
+  first: Part,
   pieces: Iterator<string>,
-  signal: AbortSignal,
-): Promise<string | ReadableStream<Uint8Array>> {
-  const { cause } = load;
-  const first = await nextPart(pieces, firstPartLength, signal);
-  if (first.isLast) {
-    return first.text;
-  }
-  const encoder = new TextEncoder();
+  cause: LoadCause,
+): ReadableStream<Uint8Array> {
   const reading = new AbortController();
   return new ReadableStream<Uint8Array>({
-    start: (controller): void => controller.enqueue(encoder.encode(first.text)),
+    start: (controller): void => controller.enqueue(passingBytesOfPieces(first.pieces).slice()),
     pull: async (controller): Promise<void> => {
-      const { text, isLast } = await load.charge(cause, () =>
-        nextPart(pieces, partLength, reading.signal),
-      );
+      const part = await load.charge(cause, () => nextPart(pieces, partLength, reading));
       if (reading.signal.aborted) {
         return;
       }
-      if (text !== "") {
-        controller.enqueue(encoder.encode(text));
+      if (part.length > 0) {
+        controller.enqueue(passingBytesOfPieces(part.pieces).slice());
       }
-      if (isLast) {
+      if (part.isLast) {
         controller.close();
       }
     },
@@ -240,38 +241,64 @@ async function bodyOf(
 }
 
 interface Part {
-  readonly text: string;
-  readonly isLast: boolean;
+  readonly pieces: string[];
+  /** In characters. */
+  length: number;
+  isLast: boolean;
 }
 
-async function nextPart(
+/**
+ * Collects pieces until they have `length` characters, a few per turn. The result is a promise only
+ * if that takes more than the current turn. The client's signal ends the body early.
+ */
+function nextPart(
   pieces: Iterator<string>,
   length: number,
-  signal: AbortSignal,
-): Promise<Part> {
+  client: { readonly signal: AbortSignal },
+): Part | Promise<Part> {
+  const part: Part = { pieces: [], length: 0, isLast: false };
+  if (!work.isSpent && fill(part, pieces, length)) {
+    return part;
+  }
+  const { signal } = client;
+  const { promise, resolve, reject } = Promise.withResolvers<Part>();
+  work.add("HTTP response", () => {
+    try {
+      if (signal.aborted) {
+        pieces.return?.();
+        resolve({ pieces: [], length: 0, isLast: true });
+      } else if (fill(part, pieces, length)) {
+        resolve(part);
+      } else {
+        return true;
+      }
+    } catch (failure) {
+      reject(failure);
+    }
+    return false;
+  });
+  return promise;
+}
+
+/** Adds pieces while the turn has time. Returns whether the part is complete. */
+function fill(part: Part, pieces: Iterator<string>, length: number): boolean {
   try {
-    return await work.resultOf("HTTP response", joinPieces(pieces, length, signal));
+    do {
+      const piece = pieces.next();
+      if (piece.done === true) {
+        part.isLast = true;
+      } else if (piece.value !== "") {
+        part.pieces.push(piece.value);
+        part.length += piece.value.length;
+      }
+      if (part.isLast || part.length >= length) {
+        return true;
+      }
+    } while (!work.isSpent);
+    return false;
   } catch (failure) {
     // The exception is a bug and must stop the process, but a stream would only end its response.
     setImmediate(rethrowFatal, failure);
     throw failure;
   }
-}
-
-/** Joins pieces until they have `length` characters. The signal ends them early. */
-function* joinPieces(pieces: Iterator<string>, length: number, signal: AbortSignal): Gradual<Part> {
-  let text = "";
-  while (text.length < length) {
-    if (signal.aborted) {
-      pieces.return?.();
-      return { text: "", isLast: true };
-    }
-    const piece = pieces.next();
-    if (piece.done === true) {
-      return { text, isLast: true };
-    }
-    text += piece.value;
-    yield;
-  }
-  return { text, isLast: false };
 }

@@ -97,6 +97,22 @@ describe("HTTP", () => {
     },
   );
 
+  test("responses that wait for their readers do not overwrite each other", async () => {
+    const piecesOf = (path: string): string[] =>
+      Array.from({ length: path.length % 2 === 0 ? 100 : 1000 }, () => `${path}µ`.repeat(400));
+    using listener = new BunHttp().serve(anyPort, ({ path }) => ({
+      status: 200,
+      contentType: "text/plain",
+      body: piecesOf(path),
+    }));
+    const paths = ["/a", "/bb", "/ccc", "/dddd", "/e", "/f"];
+    const responses = await Promise.all(
+      paths.map((path) => fetch(`http://127.0.0.1:${listener.port}${path}`)),
+    );
+    const texts = await Promise.all(responses.map((response) => response.text()));
+    expect(paths.filter((path, at) => texts[at] !== piecesOf(path).join(""))).toEqual([]);
+  });
+
   test("reaches a wildcard listener over IPv4, and reports the peer as IPv4", async () => {
     let remote = "";
     using listener = new BunHttp().serve({ ...anyPort, host: "0.0.0.0" }, (request) => {
