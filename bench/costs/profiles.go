@@ -14,7 +14,8 @@ import (
 
 var profileDirectory = flag.String("profile", "", "record the first executable's warm rounds with perf, as ROW.data in this directory")
 
-// profile runs work while perf samples the row's servers, with -profile. Otherwise it only runs work.
+// profile runs work while perf samples the row's servers, with -profile. Otherwise it only runs
+// work.
 func (r *rig) profile(name string, work func()) {
 	if *profileDirectory == "" || r.side != 0 {
 		work()

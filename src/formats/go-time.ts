@@ -148,7 +148,7 @@ function decimals(value: number, width: number): string {
   }
   let digits = width;
   while (significant % 10 === 0) {
-    significant /= 10;
+    significant = (significant / 10) | 0;
     digits--;
   }
   return `.${pad(significant, digits)}`;

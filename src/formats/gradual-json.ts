@@ -1,17 +1,19 @@
 // Serializes JSON that is too large to build in one turn. Lists and values are computed lazily
 // while they are written, and the text is produced in pieces.
 
-import { required, unreachable } from "../base/assert.ts";
+import { unreachable } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import { goJson } from "./go-json.ts";
 
 /**
  * Consecutive small items of a list are serialized together, because a piece has a fixed cost. A
  * batch has about `batchLength` characters, judging by the previous one, and at most
- * `maxBatchItems`.
+ * `maxBatchItems`. JSON.stringify starts again when its text outgrows 8 KiB.
  */
-const batchLength = 1024;
+const batchLength = 6000;
 const maxBatchItems = 64;
+/** A text of this length is a piece of its own, because joining it to another would copy it. */
+const minOwnPieceLength = 256;
 
 /** What `GradualList.reader` returns after the last item. */
 const endOfList = Symbol("end of list");
@@ -48,6 +50,33 @@ export class GradualList<Item> {
   }
 }
 
+/**
+ * A list of strings without spaces, such as subjects. It is written without creating a string for
+ * each item.
+ */
+export class GradualWords {
+  readonly lines: Iterable<string>;
+
+  /** Each line has one or more words with a space between them. One line is read in each step. */
+  constructor(lines: Iterable<string>) {
+    this.lines = lines;
+  }
+
+  /** Builds the whole list at once, for JSON.stringify. */
+  toJSON(): readonly string[] {
+    return wordsOf(this.lines);
+  }
+}
+
+/** Splits the lines of a `GradualWords`. */
+export function wordsOf(lines: Iterable<string>): readonly string[] {
+  let text = "";
+  for (const line of lines) {
+    text = text === "" ? line : `${text} ${line}`;
+  }
+  return text === "" ? [] : text.split(" ");
+}
+
 export class GradualValue {
   readonly #find: () => Gradual<unknown>;
 
@@ -63,7 +92,7 @@ export class GradualValue {
   /** Computes the whole value at once, for JSON.stringify. */
   toJSON(): unknown {
     const value = atOnce(this.#find());
-    return value instanceof GradualList ? value.toJSON() : value;
+    return value instanceof GradualList || value instanceof GradualWords ? value.toJSON() : value;
   }
 }
 
@@ -92,7 +121,10 @@ export function isGradual(value: unknown): boolean {
 function isMadeLater(value: unknown): boolean {
   return (
     typeof value === "object" &&
-    (value instanceof GradualList || value instanceof GradualValue || value instanceof EncodedJson)
+    (value instanceof GradualList ||
+      value instanceof GradualWords ||
+      value instanceof GradualValue ||
+      value instanceof EncodedJson)
   );
 }
 
@@ -102,9 +134,11 @@ function isMadeLater(value: unknown): boolean {
  */
 export function* jsonPieces(value: unknown, indent = ""): Generator<string> {
   const writer = new JsonWriter(indent);
-  yield writer.begin(value);
+  writer.begin(value);
+  yield writer.takePiece();
   while (!writer.isDone) {
-    yield writer.step();
+    writer.step();
+    yield writer.takePiece();
   }
 }
 
@@ -123,6 +157,11 @@ interface OpenList extends Container {
   batchItems: number;
 }
 
+interface OpenWords extends Container {
+  readonly kind: "words";
+  readonly lines: Iterator<string>;
+}
+
 interface OpenObject extends Container {
   readonly kind: "object";
   readonly value: Readonly<Record<string, unknown>>;
@@ -139,7 +178,10 @@ interface OpenSearch {
 /** Keeps its own stack, because nested generators would pass every piece through each level. */
 class JsonWriter {
   readonly #indent: string;
-  readonly #open: (OpenList | OpenObject | OpenSearch)[] = [];
+  readonly #open: (OpenList | OpenWords | OpenObject | OpenSearch)[] = [];
+  /** The text that was written but not taken: finished pieces, followed by `#tail`. */
+  readonly #pieces: string[] = [];
+  #tail = "";
   /** A line break and the indentation for each depth. */
   readonly #newLines: string[] = [];
 
@@ -148,22 +190,32 @@ class JsonWriter {
   }
 
   get isDone(): boolean {
-    return this.#open.length === 0;
+    return this.#open.length === 0 && this.#pieces.length === 0 && this.#tail === "";
   }
 
-  /** Returns the text of a value up to its first lazy part. */
-  begin(value: unknown, depth = 0): string {
+  takePiece(): string {
+    const piece = this.#pieces.shift();
+    if (piece !== undefined) {
+      return piece;
+    }
+    const tail = this.#tail;
+    this.#tail = "";
+    return tail;
+  }
+
+  /** Writes a value up to its first lazy part. */
+  begin(value: unknown, depth = 0): void {
     if (!isGradual(value)) {
-      return this.#plain(value, depth);
-    }
-    if (value instanceof EncodedJson) {
-      return value.text;
-    }
-    if (value instanceof GradualValue) {
+      this.#write(this.#plain(value, depth));
+    } else if (value instanceof EncodedJson) {
+      this.#write(value.text);
+    } else if (value instanceof GradualValue) {
       this.#open.push({ kind: "search", depth, work: value.find() });
-      return "";
-    }
-    if (value instanceof GradualList) {
+    } else if (value instanceof GradualWords) {
+      const lines = value.lines[Symbol.iterator]();
+      this.#open.push({ kind: "words", depth, isEmpty: true, lines });
+      this.#write("[");
+    } else if (value instanceof GradualList) {
       const { itemsPerStep } = value;
       const next = value.reader();
       this.#open.push({
@@ -175,72 +227,101 @@ class JsonWriter {
         batch: [],
         batchItems: 1,
       });
-      return "[";
+      this.#write("[");
+    } else {
+      const members = value as OpenObject["value"];
+      const keys = Object.keys(members).reverse();
+      this.#open.push({ kind: "object", depth, isEmpty: true, value: members, keys });
+      this.#write("{");
     }
-    const members = value as OpenObject["value"];
-    const keys = Object.keys(members).reverse();
-    this.#open.push({ kind: "object", depth, isEmpty: true, value: members, keys });
-    return "{";
   }
 
-  /** Continues the innermost unfinished value. */
-  step(): string {
-    const open = required(this.#open.at(-1), "an unfinished JSON value");
+  /** Continues the innermost unfinished value, unless earlier text has yet to be taken. */
+  step(): void {
+    const open = this.#open.at(-1);
+    if (open === undefined || this.#pieces.length > 0) {
+      return;
+    }
     switch (open.kind) {
       case "list":
-        return this.#continueList(open);
+        this.#continueList(open);
+        break;
+      case "words":
+        this.#continueWords(open);
+        break;
       case "object":
-        return this.#continueObject(open);
+        this.#continueObject(open);
+        break;
       case "search":
-        return this.#continueSearch(open);
+        this.#continueSearch(open);
+        break;
       default:
-        return unreachable(open);
+        unreachable(open);
     }
   }
 
-  #continueSearch({ work, depth }: OpenSearch): string {
-    const part = work.next();
-    if (part.done !== true) {
-      return "";
+  #write(text: string): void {
+    if (text.length < minOwnPieceLength) {
+      this.#tail += text;
+    } else {
+      this.#pieces.push(this.#tail, text);
+      this.#tail = "";
     }
-    this.#open.pop();
-    return this.begin(part.value, depth);
+  }
+
+  #continueSearch({ work, depth }: OpenSearch): void {
+    const part = work.next();
+    if (part.done === true) {
+      this.#open.pop();
+      this.begin(part.value, depth);
+    }
+  }
+
+  #continueWords(words: OpenWords): void {
+    const line = words.lines.next();
+    if (line.done === true) {
+      this.#close(words, "]");
+    } else {
+      this.#separate(words);
+      this.#write(goJson(line.value).replaceAll(" ", `",${this.#newLine(words.depth + 1)}"`));
+    }
   }
 
   /** Makes the next items. The batch is written when it is full, or before a lazy item. */
-  #continueList(list: OpenList): string {
+  #continueList(list: OpenList): void {
     for (let left = list.itemsPerStep; left > 0; left--) {
       const item = list.next();
       if (item === endOfList) {
-        return this.#writeBatch(list) + this.#close(list, "]");
+        this.#writeBatch(list);
+        this.#close(list, "]");
+        return;
       }
       if (isGradual(item)) {
-        return this.#writeBatch(list) + this.#separator(list) + this.begin(item, list.depth + 1);
+        this.#writeBatch(list);
+        this.#separate(list);
+        this.begin(item, list.depth + 1);
+        return;
       }
       if (item !== undefined && list.batch.push(item) >= list.batchItems) {
-        return this.#writeBatch(list);
+        this.#writeBatch(list);
+        return;
       }
     }
-    return "";
   }
 
-  #writeBatch(list: OpenList): string {
+  #writeBatch(list: OpenList): void {
     const { batch } = list;
     if (batch.length === 0) {
-      return "";
+      return;
     }
     list.batch = [];
-    const text =
-      batch.length === 1
-        ? this.#separator(list) + this.#plain(batch[0], list.depth + 1)
-        : this.#members(list, batch);
-    const fitting = Math.floor((batch.length * batchLength) / text.length);
+    const length = this.#writeMembers(list, batch);
+    const fitting = Math.floor((batch.length * batchLength) / length);
     list.batchItems = Math.max(1, Math.min(fitting, 2 * list.batchItems, maxBatchItems));
-    return text;
   }
 
   /** Writes the members up to the next lazy one, and begins that. */
-  #continueObject(object: OpenObject): string {
+  #continueObject(object: OpenObject): void {
     const { keys, value, depth } = object;
     const plain: [string, unknown][] = [];
     let key = keys.pop();
@@ -250,18 +331,27 @@ class JsonWriter {
       }
       key = keys.pop();
     }
-    const text = plain.length === 0 ? "" : this.#members(object, Object.fromEntries(plain));
-    if (key === undefined) {
-      return text + this.#close(object, "}");
+    if (plain.length > 0) {
+      this.#writeMembers(object, Object.fromEntries(plain));
     }
-    const colon = this.#indent === "" ? ":" : ": ";
-    return text + this.#separator(object) + goJson(key) + colon + this.begin(value[key], depth + 1);
+    if (key === undefined) {
+      this.#close(object, "}");
+    } else {
+      this.#separate(object);
+      this.#write(goJson(key) + (this.#indent === "" ? ":" : ": "));
+      this.begin(value[key], depth + 1);
+    }
   }
 
-  /** Adds the members of a plain object, or the items of an array, to the container. */
-  #members(container: Container, plain: object): string {
-    const text = this.#plain(plain, container.depth);
-    return this.#separator(container) + this.#unwrap(text, container.depth, 1);
+  /**
+   * Adds the members of a plain object, or the items of an array, to the container. Returns the
+   * length of their text.
+   */
+  #writeMembers(container: Container, plain: object): number {
+    const text = this.#unwrap(this.#plain(plain, container.depth), container.depth, 1);
+    this.#separate(container);
+    this.#write(text);
+    return text.length;
   }
 
   /** Serializing the value inside `depth` lists is faster than indenting its lines afterwards. */
@@ -290,15 +380,14 @@ class JsonWriter {
     return text.slice(start, end);
   }
 
-  #separator(container: Container): string {
-    const comma = container.isEmpty ? "" : ",";
+  #separate(container: Container): void {
+    this.#write((container.isEmpty ? "" : ",") + this.#newLine(container.depth + 1));
     container.isEmpty = false;
-    return comma + this.#newLine(container.depth + 1);
   }
 
-  #close({ isEmpty, depth }: Container, bracket: string): string {
+  #close({ isEmpty, depth }: Container, bracket: string): void {
     this.#open.pop();
-    return isEmpty ? bracket : this.#newLine(depth) + bracket;
+    this.#write(isEmpty ? bracket : this.#newLine(depth) + bracket);
   }
 
   #newLine(depth: number): string {

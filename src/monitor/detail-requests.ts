@@ -33,6 +33,9 @@ export function asksForDetails(
   basePath: string,
 ): boolean {
   const path = full.slice(basePath.length);
+  if (text === "") {
+    return !summaryPaths.has(path);
+  }
   const query = new Query(new URLSearchParams(text));
   const isAccountInfo = path === "/accountz" && query.text("acc") !== "";
   const isGatewayInterest = path === "/gatewayz" && query.text("acc_name") !== "";

@@ -118,6 +118,12 @@ export interface LeafnodeRecord {
 /** An account's interest in a remote cluster. */
 export interface AccountInterest {
   readonly name: string;
+  readonly count: number;
+  /** How many of the subscriptions are in a queue group. */
+  readonly queueCount: number;
+  /** As in `ServerView.subjectLinesOf`. Empty if details were requested. */
+  readonly subjectLines: readonly string[];
+  /** Empty unless details were requested. */
   readonly subscriptions: readonly SubscriptionRecord[];
 }
 
@@ -133,7 +139,7 @@ export interface GatewayRecord {
    * Interest of one account, or of all with "". Inbound connections carry no interest, so their
    * accounts list no subscriptions.
    */
-  interest(account: string): Gradual<readonly AccountInterest[]>;
+  interest(account: string, isDetailed: boolean): Gradual<readonly AccountInterest[]>;
 }
 
 export interface GatewaysView {
@@ -259,8 +265,8 @@ export interface ServerView extends SystemView {
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;
-  /** The subjects of `subscriptionsOf`. */
-  subjectsOf(connection: ConnectionRecord | ClosedConnectionRecord): Iterable<string>;
+  /** The subjects of `subscriptionsOf`. Each line has one or more, with a space between them. */
+  subjectLinesOf(connection: ConnectionRecord | ClosedConnectionRecord): Iterable<string>;
   interest(): InterestStatistics;
 }
 

@@ -58,7 +58,7 @@ import type {
   TrafficStats,
 } from "../system/server-stats.ts";
 import type { GatewayStatus } from "../system/system-view.ts";
-import type { InterestStatistics, SubscriptionPage } from "../wasm/fabric.ts";
+import type { InterestStatistics, SubjectRun, SubscriptionPage } from "../wasm/fabric.ts";
 import type { AccountIndex, SlotIndex, SubscriptionDetail } from "../wasm/fabric-handles.ts";
 import { type LinkKind, linkKind } from "../wasm/fabric-links.ts";
 import type { AccountSource } from "./account-source.ts";
@@ -266,28 +266,32 @@ export class ServerStatus implements ServerView {
     const gateways = this.#from.links?.gateways;
     return gateways === undefined || gateways.port === 0
       ? null
-      : gatewayStatus(gateways, (gateway, account) => this.#interestOf(gateway, account));
+      : gatewayStatus(gateways, (gateway, account, isDetailed) =>
+          this.#interestOf(gateway, account, isDetailed),
+        );
   }
 
-  *#interestOf(gateway: GatewaySession, wanted: string): Gradual<readonly AccountInterest[]> {
+  *#interestOf(
+    gateway: GatewaySession,
+    wanted: string,
+    isDetailed: boolean,
+  ): Gradual<readonly AccountInterest[]> {
     const { broker } = this.#from;
     if (!gateway.isDialled) {
       const names = this.accountNames().filter((name) => wanted === "" || name === wanted);
-      return names.map((name) => ({ name, subscriptions: [] }));
+      return names.map((name) => new CollectedInterest(name));
     }
     const only = broker.indexOf(wanted);
-    const byAccount = new Map<
-      AccountIndex,
-      { name: string; subscriptions: SubscriptionRecord[] }
-    >();
-    const add = (account: AccountIndex): { name: string; subscriptions: SubscriptionRecord[] } => ({
-      name: broker.nameOf(account) ?? "",
-      subscriptions: [],
-    });
-    for (const page of this.#pagesOf(gateway.connection.cid, this.#readSubscriptions)) {
+    const byAccount = new Map<AccountIndex, CollectedInterest>();
+    const add = (account: AccountIndex): CollectedInterest =>
+      new CollectedInterest(broker.nameOf(account) ?? "");
+    const read: ReadPage<SubscriptionDetail | SubjectRun> = isDetailed
+      ? this.#readSubscriptions
+      : this.#readRuns;
+    for (const page of this.#pagesOf(gateway.connection.cid, read)) {
       for (const one of page) {
         if (wanted === "" || one.account === only) {
-          byAccount.getOrInsertComputed(one.account, add).subscriptions.push(one);
+          byAccount.getOrInsertComputed(one.account, add).add(one);
         }
       }
       yield;
@@ -575,10 +579,10 @@ export class ServerStatus implements ServerView {
     });
   }
 
-  subjectsOf(connection: ConnectionRecord | ClosedConnectionRecord): Iterable<string> {
+  subjectLinesOf(connection: ConnectionRecord | ClosedConnectionRecord): Iterable<string> {
     return "subscriptionList" in connection
       ? connection.subscriptionList.map(({ subject }) => subject)
-      : this.#listOf(connection, this.#readSubjects);
+      : this.#listOf(connection, this.#readSubjectLines);
   }
 
   readonly #readSubscriptions: ReadPage<SubscriptionDetail> = (slot, page) => {
@@ -586,9 +590,14 @@ export class ServerStatus implements ServerView {
     return { items, last: items[page.max - 1] ?? null };
   };
 
-  readonly #readSubjects: ReadPage<string> = (slot, page) => {
-    const { subjects, last } = this.#from.broker.fabric.subjectsOf(slot, page);
-    return { items: subjects, last };
+  readonly #readRuns: ReadPage<SubjectRun> = (slot, page) => {
+    const { runs, last } = this.#from.broker.fabric.subjectsOf(slot, page);
+    return { items: runs, last };
+  };
+
+  readonly #readSubjectLines: ReadPage<string> = (slot, page) => {
+    const { runs, last } = this.#from.broker.fabric.subjectsOf(slot, page);
+    return { items: runs.map(subjectsOfRun), last };
   };
 
   #listOf<Item>({ id, subscriptions }: ConnectionRecord, read: ReadPage<Item>): Iterable<Item> {
@@ -619,7 +628,7 @@ export class ServerStatus implements ServerView {
       if (last === null) {
         return;
       }
-      page = { after: last, listed: page.listed + items.length, max: listBatchSize };
+      page = { after: last, listed: page.listed + page.max, max: listBatchSize };
     }
   }
 
@@ -704,13 +713,45 @@ export class ServerStatus implements ServerView {
   }
 }
 
+function subjectsOfRun({ subjects }: SubjectRun): string {
+  return subjects;
+}
+
+class CollectedInterest implements AccountInterest {
+  readonly name: string;
+  readonly subjectLines: string[] = [];
+  readonly subscriptions: SubscriptionRecord[] = [];
+  count = 0;
+  queueCount = 0;
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  add(found: SubscriptionDetail | SubjectRun): void {
+    if ("subjects" in found) {
+      this.subjectLines.push(found.subjects);
+      this.count += found.count;
+      this.queueCount += found.queueCount;
+    } else {
+      this.subscriptions.push(found);
+      this.count += 1;
+      this.queueCount += found.queue === "" ? 0 : 1;
+    }
+  }
+}
+
 /**
  * Collects gateway status for monitoring: the inbound and outbound connections, and each account's
  * remote interest.
  */
 function gatewayStatus(
   gateways: Gateways,
-  interestOf: (gateway: GatewaySession, account: string) => Gradual<readonly AccountInterest[]>,
+  interestOf: (
+    gateway: GatewaySession,
+    account: string,
+    isDetailed: boolean,
+  ) => Gradual<readonly AccountInterest[]>,
 ): GatewaysView {
   const { mesh, port, host, name } = gateways;
   const recordOf = (gateway: GatewaySession): GatewayRecord => ({
@@ -719,7 +760,7 @@ function gatewayStatus(
     cluster: gateway.cluster,
     serverId: gateway.info.serverId,
     isConfigured: gateway.isDialled && mesh.clusterNamed(gateway.cluster)?.isConfigured === true,
-    interest: (account) => interestOf(gateway, account),
+    interest: (account, isDetailed) => interestOf(gateway, account, isDetailed),
   });
   return {
     name,

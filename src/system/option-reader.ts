@@ -7,6 +7,7 @@ import { type JsonValue, parseJsonText, syntaxErrorText } from "../formats/exact
 import {
   DecodeState,
   flag,
+  integer,
   integerKind,
   type Kind,
   listOf,
@@ -14,6 +15,8 @@ import {
   sequence,
 } from "../formats/json-kinds.ts";
 import type { ServerIdentity } from "./server-stats.ts";
+
+const textList = listOf(plainText);
 
 export class OptionReader {
   readonly #type: string;
@@ -26,7 +29,10 @@ export class OptionReader {
   /** `type` is the Go type name used in error messages. An empty body has no options. */
   constructor(type: string, body: Uint8Array) {
     this.#type = `server.${type}`;
-    const { values, error } = parseJsonText(body.length === 0 ? "{}" : utf8Text(body));
+    if (body.length === 0) {
+      return;
+    }
+    const { values, error } = parseJsonText(utf8Text(body));
     const [value = null] = values;
     if (error !== null) {
       this.#error = syntaxErrorText(error);
@@ -44,16 +50,16 @@ export class OptionReader {
     return this.#error;
   }
 
-  text(key: string, typeName = "string"): string {
-    return this.#read(key, { ...plainText, typeName });
+  text(key: string, typeName?: string): string {
+    return this.#read(key, typeName === undefined ? plainText : { ...plainText, typeName });
   }
 
   flag(key: string): boolean {
     return this.#read(key, flag);
   }
 
-  integer(key: string, typeName = "int"): number {
-    return this.#read(key, integerKind(typeName));
+  integer(key: string, typeName?: string): number {
+    return this.#read(key, typeName === undefined ? integer : integerKind(typeName));
   }
 
   unsigned(key: string): number {
@@ -61,12 +67,14 @@ export class OptionReader {
   }
 
   texts(key: string): readonly string[] {
-    return this.#read(key, listOf(plainText));
+    return this.#read(key, textList);
   }
 
   #read<T>(key: string, kind: Kind<T>): T {
     let option = kind.zero;
-    for (const [index, [name, value]] of this.#members.entries()) {
+    let index = -1;
+    for (const [name, value] of this.#members) {
+      index++;
       if (value !== null && name.toLowerCase() === key) {
         const state = new DecodeState(this.#type, false);
         option = state.inside(name, false, () => kind.read(value, state));

@@ -205,9 +205,19 @@ export interface SubscriptionPage {
   readonly max: number;
 }
 
+/** One or more consecutive subscriptions of a slot in one account. */
+export interface SubjectRun {
+  readonly account: AccountIndex;
+  /** Their subjects, with a space between them. No subject contains a space (`FieldGuard`). */
+  readonly subjects: string;
+  readonly count: number;
+  /** How many of them are in a queue group. */
+  readonly queueCount: number;
+}
+
 /** The subjects of a page of subscriptions. */
 export interface SubjectPage {
-  readonly subjects: readonly string[];
+  readonly runs: readonly SubjectRun[];
   /** The `after` of the next page; null if this one is not full. */
   readonly last: SubscriptionDetail | null;
 }

@@ -6,6 +6,7 @@ import type {
   InterestSource,
   InterestStatistics,
   SubjectPage,
+  SubjectRun,
   SubscriptionPage,
 } from "./fabric.ts";
 import type {
@@ -44,6 +45,9 @@ const changeWord = {
 
 /** The length of the key that a link's interest has in place of a sid (link-interest.ts). */
 const linkKeyBytes = 8;
+/** A run of subjects ends with the subject that reaches this length. */
+const maxRunBytes = 8192;
+const space = 0x20;
 
 export class SubscriptionReader {
   readonly #exports: FabricExports;
@@ -53,6 +57,8 @@ export class SubscriptionReader {
   readonly #subjectStart: number;
   /** The keys of the link interests at which pages have ended. */
   readonly #linkKeys: WeakMap<SubscriptionDetail, Uint8Array> = new WeakMap();
+  /** Collects the subjects of a run, so that they are decoded together. */
+  #runBytes: Uint8Array = new Uint8Array(0);
 
   constructor(exports: FabricExports, bytes: Uint8Array, words: Int32Array, stage: Stage) {
     this.#exports = exports;
@@ -128,19 +134,61 @@ export class SubscriptionReader {
   }
 
   pageOf(slot: SlotIndex, page: SubscriptionPage): readonly SubscriptionDetail[] {
-    const refs = this.#refsOf(slot, page);
-    return refs.map((ref, at) =>
-      at === refs.length - 1 ? this.#endOfPage(slot, ref) : this.#describe(ref, slot, false, false),
-    );
+    const details: SubscriptionDetail[] = [];
+    let ref = this.#firstOfPage(slot, page);
+    while (ref !== 0 && details.length < page.max) {
+      const next = this.#nextOwn(ref);
+      const isLast = next === 0 || details.length === page.max - 1;
+      details.push(isLast ? this.#endOfPage(slot, ref) : this.#describe(ref, slot, false, false));
+      ref = next;
+    }
+    return details;
   }
 
   subjectsOf(slot: SlotIndex, page: SubscriptionPage): SubjectPage {
-    const refs = this.#refsOf(slot, page);
-    const last = refs[page.max - 1];
-    return {
-      subjects: refs.map((ref) => this.#subjectOf(ref)),
-      last: last === undefined ? null : this.#endOfPage(slot, last),
-    };
+    const runs: SubjectRun[] = [];
+    let ref = this.#firstOfPage(slot, page);
+    let last = ref;
+    let left = page.max;
+    while (ref !== 0 && left > 0) {
+      const account = this.#field(ref, field.account) as AccountIndex;
+      let count = 0;
+      let queueCount = 0;
+      let end = 0;
+      do {
+        end = this.#appendSubject(ref, end);
+        count++;
+        queueCount += this.#field(ref, field.queueLength) === 0 ? 0 : 1;
+        last = ref;
+        ref = this.#nextOwn(ref);
+      } while (
+        ref !== 0 &&
+        count < left &&
+        end < maxRunBytes &&
+        this.#field(ref, field.account) === account
+      );
+      runs.push({ account, subjects: textAt(this.#runBytes, 0, end - 1), count, queueCount });
+      left -= count;
+    }
+    return { runs, last: left > 0 || last === 0 ? null : this.#endOfPage(slot, last) };
+  }
+
+  /** Writes the subject and a space into `#runBytes`, and returns the offset after them. */
+  #appendSubject(ref: SubscriptionRef, offset: number): number {
+    const length = this.#exports.subscriptionSubject(ref | 0);
+    if (offset + length >= this.#runBytes.length) {
+      const larger = new Uint8Array(2 * maxRunBytes + length);
+      larger.set(this.#runBytes.subarray(0, offset));
+      this.#runBytes = larger;
+    }
+    const from = this.#bytes;
+    const start = this.#subjectStart;
+    const to = this.#runBytes;
+    for (let at = 0; at < length; at++) {
+      to[offset + at] = from[start + at] ?? 0;
+    }
+    to[offset + length] = space;
+    return offset + length + 1;
   }
 
   #endOfPage(slot: SlotIndex, ref: SubscriptionRef): SubscriptionDetail {
@@ -152,27 +200,31 @@ export class SubscriptionReader {
     return detail;
   }
 
-  #refsOf(slot: SlotIndex, { after, listed, max }: SubscriptionPage): readonly SubscriptionRef[] {
-    const exports = this.#exports;
-    const isThere = after !== null && this.#exists(slot, after);
-    const refs: SubscriptionRef[] = [];
+  /** Returns 0 if the page is empty. */
+  #firstOfPage(slot: SlotIndex, { after, listed }: SubscriptionPage): SubscriptionRef {
+    if (after !== null && this.#exists(slot, after)) {
+      return this.#nextOwn(after.ref);
+    }
     // If the last listed subscription was removed, start from the first and skip the others that
     // were already listed.
-    let left = isThere ? 0 : listed - 1;
-    let ref = isThere
-      ? exports.nextSubscriptionOf(after.ref | 0)
-      : exports.firstSubscriptionOf(slot);
-    for (; ref !== 0 && refs.length < max; ref = exports.nextSubscriptionOf(ref)) {
-      if (exports.subscriptionField(ref, field.isShadow) !== 0) {
-        continue;
-      }
-      if (left > 0) {
-        left--;
-      } else {
-        refs.push(unsigned(ref) as SubscriptionRef);
-      }
+    let ref = this.#skipShadows(this.#exports.firstSubscriptionOf(slot));
+    for (let left = listed - 1; left > 0 && ref !== 0; left--) {
+      ref = this.#nextOwn(ref);
     }
-    return refs;
+    return ref;
+  }
+
+  /** The slot's next subscription that is not a shadow, or 0. */
+  #nextOwn(ref: SubscriptionRef): SubscriptionRef {
+    return this.#skipShadows(this.#exports.nextSubscriptionOf(ref | 0));
+  }
+
+  #skipShadows(first: number): SubscriptionRef {
+    let ref = first;
+    while (ref !== 0 && this.#exports.subscriptionField(ref, field.isShadow) !== 0) {
+      ref = this.#exports.nextSubscriptionOf(ref);
+    }
+    return unsigned(ref) as SubscriptionRef;
   }
 
   ofSlot(slot: SlotIndex): readonly SubscriptionDetail[] {

@@ -277,13 +277,13 @@ export class WasmFabric implements Fabric {
   }
 
   slotCounters(slot: SlotIndex): SlotCounters {
-    const read = (which: number): number => this.#exports.slotCounter(slot, which);
+    const first = unsigned(this.#exports.slotTrafficAt(slot)) / 4;
     return {
-      inMessages: read(0),
-      inBytes: read(1),
-      outMessages: read(2),
-      outBytes: read(3),
-      subscriptions: read(4),
+      inMessages: this.#counterAt(first),
+      inBytes: this.#counterAt(first + 2),
+      outMessages: this.#counterAt(first + 4),
+      outBytes: this.#counterAt(first + 6),
+      subscriptions: this.#exports.slotCounter(slot, 4),
       pendingBytes: this.pendingBytes(slot),
     };
   }

@@ -490,7 +490,13 @@ export class PlainFabric implements Fabric {
 
   subjectsOf(slot: SlotIndex, page: SubscriptionPage): SubjectPage {
     const details = this.subscriptionsOf(slot, page);
-    return { subjects: details.map(({ subject }) => subject), last: details[page.max - 1] ?? null };
+    const runs = details.map(({ account, subject, queue }) => ({
+      account,
+      subjects: subject,
+      count: 1,
+      queueCount: queue === "" ? 0 : 1,
+    }));
+    return { runs, last: details[page.max - 1] ?? null };
   }
 
   subscriptionsIn(account: AccountIndex, limit: number): Iterable<SubscriptionDetail> {

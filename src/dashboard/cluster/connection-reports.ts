@@ -9,6 +9,7 @@ import {
   type ConnzOptions,
   connectionBody,
   eachConnection,
+  hasSubject,
   type Listed,
   orderOf,
   subscriptionBody,
@@ -74,9 +75,7 @@ function eachMatch(
   const mqttSubjects = topic === null ? subjects : [subject, ...patternsOf(topic.subject)];
   const isSubscribed = (connection: Listed): boolean => {
     const wanted = connection.type === "mqtt" ? mqttSubjects : subjects;
-    return Iterator.from(view.subjectsOf(connection)).some((own) =>
-      wanted.some((one) => collide(one, own)),
-    );
+    return hasSubject(view, connection, (own) => wanted.some((one) => collide(one, own)));
   };
   return eachConnection(
     view,

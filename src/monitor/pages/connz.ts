@@ -13,7 +13,7 @@ import type {
 import { subjectText } from "../../formats/distinguished-name.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
-import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
+import { GradualList, GradualValue, GradualWords, wordsOf } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { roundedRttNanos } from "../../system/events.ts";
 import type { ServerView } from "../server-view.ts";
@@ -23,6 +23,7 @@ import { type Window, windowOf } from "./window.ts";
 const everySubject = ">";
 const gradualFrom = 200;
 const scanBatchSize = 100;
+const connectionsPerStep = 8;
 
 export type SubscriptionListing = "none" | "names" | "detail";
 export type ConnectionState = "open" | "closed" | "any";
@@ -52,24 +53,22 @@ export interface ConnectionOrder {
   readonly direction: 1 | -1;
 }
 
-/** The sort orders. Ties are listed oldest first. */
-const ordersAt = (nowNanos: bigint): ReadonlyMap<string, ConnectionOrder> =>
-  new Map([
-    ["cid", rising((one) => one.id)],
-    ["start", rising((one) => one.id)],
-    ["subs", falling((one) => one.subscriptions)],
-    ["pending", falling((one) => one.pendingBytes)],
-    ["msgs_to", falling((one) => one.sent.messages)],
-    ["msgs_from", falling((one) => one.received.messages)],
-    ["bytes_to", falling((one) => one.sent.bytes)],
-    ["bytes_from", falling((one) => one.received.bytes)],
-    ["last", falling((one) => one.lastActivityNanos)],
-    ["idle", rising((one) => one.lastActivityNanos)],
-    ["uptime", rising((one) => endOf(one, nowNanos) - one.startNanos)],
-    ["stop", falling((one) => endOf(one, 0n))],
-    ["reason", rising((one) => ("reason" in one ? one.reason : ""))],
-    ["rtt", falling((one) => one.rttNanos)],
-  ]);
+/** The sort orders other than "uptime", which depends on the time. Ties are listed oldest first. */
+const orders: ReadonlyMap<string, ConnectionOrder> = new Map([
+  ["cid", rising((one) => one.id)],
+  ["start", rising((one) => one.id)],
+  ["subs", falling((one) => one.subscriptions)],
+  ["pending", falling((one) => one.pendingBytes)],
+  ["msgs_to", falling((one) => one.sent.messages)],
+  ["msgs_from", falling((one) => one.received.messages)],
+  ["bytes_to", falling((one) => one.sent.bytes)],
+  ["bytes_from", falling((one) => one.received.bytes)],
+  ["last", falling((one) => one.lastActivityNanos)],
+  ["idle", rising((one) => one.lastActivityNanos)],
+  ["stop", falling((one) => endOf(one, 0n))],
+  ["reason", rising((one) => ("reason" in one ? one.reason : ""))],
+  ["rtt", falling((one) => one.rttNanos)],
+]);
 
 export function connz(view: ServerView, options: ConnzOptions): PageResult {
   const refusal = connzRefusal(options);
@@ -85,7 +84,9 @@ export function connz(view: ServerView, options: ConnzOptions): PageResult {
 }
 
 export function orderOf(sort: string, nowNanos: bigint): ConnectionOrder {
-  return ordersAt(nowNanos).get(sort) ?? rising((one) => one.id);
+  return sort === "uptime"
+    ? rising((one) => endOf(one, nowNanos) - one.startNanos)
+    : (orders.get(sort) ?? rising((one) => one.id));
 }
 
 /**
@@ -127,8 +128,10 @@ function* pageOf(
   const list = first.items().slice(offset);
   return {
     ...page(view.identity().id, now, total, { offset, limit }, list.length),
-    connections: new GradualList(list, (connection) =>
-      connectionBody(view, options, connection, now),
+    connections: new GradualList(
+      list,
+      (connection) => connectionBody(view, options, connection, now),
+      connectionsPerStep,
     ),
   };
 }
@@ -145,7 +148,7 @@ function page(id: string, now: bigint, total: number, window: Window, listed: nu
 }
 
 export function connzRefusal({ sort, state, filterSubject, account }: ConnzOptions): string | null {
-  if (sort !== "" && !ordersAt(0n).has(sort)) {
+  if (sort !== "" && sort !== "uptime" && !orders.has(sort)) {
     return `invalid sorting option: ${sort}`;
   }
   if ((sort === "stop" || sort === "reason") && state !== "closed") {
@@ -184,23 +187,35 @@ function isWanted(view: ServerView, options: ConnzOptions, connection: Listed): 
     (filterSubject === "" ||
       filterSubject === everySubject ||
       isClosed(connection) ||
-      Iterator.from(view.subjectsOf(connection)).some((subject) => collide(filterSubject, subject)))
+      hasSubject(view, connection, (subject) => collide(filterSubject, subject)))
   );
+}
+
+/** Whether the subject of any of the connection's subscriptions passes the test. */
+export function hasSubject(
+  view: ServerView,
+  connection: Listed,
+  test: (subject: string) => boolean,
+): boolean {
+  return Iterator.from(view.subjectLinesOf(connection)).some((line) => line.split(" ").some(test));
 }
 
 function isClosed(connection: Listed): connection is ClosedConnectionRecord {
   return "stopNanos" in connection;
 }
 
+/** It is one literal, because an object that grows by spreads is reallocated several times. */
 export function connectionBody(
   view: ServerView,
-  options: ConnzOptions,
+  { auth, subscriptions: listed }: Pick<ConnzOptions, "auth" | "subscriptions">,
   connection: Listed,
   now: bigint,
 ): object {
-  const end = isClosed(connection) ? connection.stopNanos : now;
-  const { account } = connection;
-  const includesAccount = options.auth && account !== globalAccountName && account !== "";
+  const closed = isClosed(connection) ? connection : null;
+  const end = closed?.stopNanos ?? now;
+  const { account, tls, throttling, token } = connection;
+  const includesAccount = auth && account !== globalAccountName && account !== "";
+  const isLoginShown = auth && closed === null;
   return {
     cid: connection.id,
     kind: connection.kind ?? "Client",
@@ -209,86 +224,91 @@ export function connectionBody(
     port: connection.port,
     start: goTime(connection.startNanos),
     last_activity: goTime(connection.lastActivityNanos),
-    stop: isClosed(connection) ? goTime(connection.stopNanos) : undefined,
-    reason: isClosed(connection) ? connection.reason : undefined,
+    stop: closed === null ? undefined : goTime(end),
+    reason: closed?.reason,
     rtt: goDuration(roundedRttNanos(connection.rttNanos)),
     uptime: goUptime(end - connection.startNanos),
     idle: goUptime(end - connection.lastActivityNanos),
-    ...connectionStats(connection),
-    ...(connection.tls && security(connection, options.auth && !isClosed(connection))),
-    authorized_user: options.auth ? omitEmpty(connection.user) : undefined,
-    account: includesAccount ? account : undefined,
-    ...subscriptionLists(view, options.subscriptions, connection),
-    issuer_key: options.auth ? omitEmpty(connection.token?.issuer) : undefined,
-    name_tag:
-      includesAccount || (options.auth && !isClosed(connection))
-        ? connection.token?.accountName || account
-        : undefined,
-    tags: options.auth ? omitEmpty(connection.token?.tags) : undefined,
-    mqtt_client: omitEmpty(connection.mqttClient),
-    proxy: connection.proxy ? { key: connection.proxy } : undefined,
-  };
-}
-
-export function connectionStats(connection: ConnectionRecord): object {
-  const waitedMillis = Math.ceil(connection.throttling?.waitedMillis ?? 0);
-  return {
     pending_bytes: connection.pendingBytes,
     in_msgs: connection.received.messages,
     out_msgs: connection.sent.messages,
     in_bytes: connection.received.bytes,
     out_bytes: connection.sent.bytes,
     stalls: omitEmpty(connection.stalls),
-    throttled_by: connection.throttling?.waitsFor ?? undefined,
-    throttled_time: waitedMillis > 0 ? goDuration(waitedMillis * nanosPerMilli) : undefined,
+    throttled_by: throttling?.waitsFor ?? undefined,
+    throttled_time: throttledTime(connection),
     subscriptions: connection.subscriptions,
     name: omitEmpty(connection.name),
     lang: omitEmpty(connection.language),
     version: omitEmpty(connection.version),
-  };
-}
-
-export function security({ tls }: ConnectionRecord, includesAuth: boolean): object {
-  const certificate = includesAuth ? tls?.peerCertificate : null;
-  return {
     tls_version: tls?.version,
     tls_cipher_suite: tls?.cipher,
-    tls_peer_certs: certificate
-      ? [
-          {
-            subject: subjectText(certificate.subject),
-            spki_sha256: certificate.publicKeyDigest,
-            cert_sha256: certificate.digest,
-          },
-        ]
-      : undefined,
-    tls_first: omitEmpty(tls?.isHandshakeFirst ?? false),
+    tls_peer_certs: isLoginShown ? peerCertificates(connection) : undefined,
+    tls_first: omitEmpty(tls?.isHandshakeFirst),
+    authorized_user: auth ? omitEmpty(connection.user) : undefined,
+    account: includesAccount ? account : undefined,
+    subscriptions_list: subjectList(view, listed, connection),
+    subscriptions_list_detail: detailList(view, listed, connection),
+    issuer_key: auth ? omitEmpty(token?.issuer) : undefined,
+    name_tag: includesAccount || isLoginShown ? token?.accountName || account : undefined,
+    tags: auth ? omitEmpty(token?.tags) : undefined,
+    mqtt_client: omitEmpty(connection.mqttClient),
+    proxy: connection.proxy ? { key: connection.proxy } : undefined,
   };
 }
 
-export function subscriptionLists(
+function throttledTime({ throttling }: ConnectionRecord): string | undefined {
+  const waitedMillis = Math.ceil(throttling?.waitedMillis ?? 0);
+  return waitedMillis > 0 ? goDuration(waitedMillis * nanosPerMilli) : undefined;
+}
+
+function peerCertificates({ tls }: ConnectionRecord): readonly object[] | undefined {
+  const certificate = tls?.peerCertificate;
+  return certificate
+    ? [
+        {
+          subject: subjectText(certificate.subject),
+          spki_sha256: certificate.publicKeyDigest,
+          cert_sha256: certificate.digest,
+        },
+      ]
+    : undefined;
+}
+
+/** The field `subscriptions_list`. */
+export function subjectList(
   view: ServerView,
   listed: SubscriptionListing,
   connection: Listed,
-): object {
-  if (listed === "none") {
-    return {};
-  }
-  const count = isClosed(connection)
-    ? connection.subscriptionList.length
-    : connection.subscriptions;
-  if (listed === "names") {
-    return {
-      subscriptions_list: formatList(view.subjectsOf(connection), count, (subject) => subject),
-    };
+): unknown {
+  return listed === "names"
+    ? formatSubjects(view.subjectLinesOf(connection), listedCount(connection))
+    : undefined;
+}
+
+/** The field `subscriptions_list_detail`. */
+export function detailList(
+  view: ServerView,
+  listed: SubscriptionListing,
+  connection: Listed,
+): unknown {
+  if (listed !== "detail") {
+    return undefined;
   }
   const account = isClosed(connection) ? connection.account : "";
   const accountTag = account && (connection.token?.accountName || account);
-  return {
-    subscriptions_list_detail: formatList(view.subscriptionsOf(connection), count, (subscription) =>
-      subscriptionBody(subscription, account, connection.id, accountTag),
-    ),
-  };
+  return formatList(view.subscriptionsOf(connection), listedCount(connection), (subscription) =>
+    subscriptionBody(subscription, account, connection.id, accountTag),
+  );
+}
+
+function listedCount(connection: Listed): number {
+  return isClosed(connection) ? connection.subscriptionList.length : connection.subscriptions;
+}
+
+/** Like `formatList`, for the lines of `ServerView.subjectLinesOf`. */
+export function formatSubjects(lines: Iterable<string>, count: number): unknown {
+  return count > gradualFrom ? new GradualWords(lines) : omitEmpty(wordsOf(lines));
 }
 
 /** One connection may have a million subscriptions, so a long list is written over many turns. */

@@ -3,14 +3,14 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
+import { goDuration, goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.ts";
 import {
-  connectionStats,
+  connectionBody,
   formatList,
+  formatSubjects,
   type SubscriptionListing,
-  security,
   subscriptionBody,
 } from "./connz.ts";
 
@@ -72,51 +72,45 @@ function gatewayBody(view: ServerView, gateway: GatewayRecord, options: Gatewayz
   const now = view.nowNanos();
   const showsAccounts = options.showsAccounts || options.account !== "";
   return new GradualValue(function* (): Gradual<object> {
-    const accounts = showsAccounts ? yield* gateway.interest(options.account) : [];
+    const isDetailed = options.subscriptions === "detail";
+    const accounts = showsAccounts ? yield* gateway.interest(options.account, isDetailed) : [];
     const toBody = (account: AccountInterest): object =>
       accountBody(account, connection.id, options);
     return {
       configured: isConfigured,
-      connection: connectionBody(connection, serverId, now),
-      system_connection: systemConnection && connectionBody(systemConnection, serverId, now),
+      connection: linkBody(view, connection, serverId, now),
+      system_connection: systemConnection && linkBody(view, systemConnection, serverId, now),
       accounts: accounts.length === 0 ? undefined : new GradualList(accounts, toBody),
     };
   });
 }
 
-function connectionBody(
+function linkBody(
+  view: ServerView,
   connection: GatewayRecord["connection"],
   serverId: string,
   now: bigint,
 ): object {
   return {
-    cid: connection.id,
+    ...connectionBody(view, { auth: false, subscriptions: "none" }, connection, now),
     kind: "Gateway",
-    ip: connection.address,
-    port: connection.port,
-    start: goTime(connection.startNanos),
-    last_activity: goTime(connection.lastActivityNanos),
+    type: undefined,
     rtt: connection.rttNanos === 0 ? undefined : goDuration(connection.rttNanos),
-    uptime: goUptime(now - connection.startNanos),
-    idle: goUptime(now - connection.lastActivityNanos),
-    ...connectionStats({ ...connection, name: serverId }),
-    ...security(connection, false),
+    name: omitEmpty(serverId),
   };
 }
 
 function accountBody(
-  { name, subscriptions }: AccountInterest,
+  { name, count, queueCount, subjectLines, subscriptions }: AccountInterest,
   connectionId: number,
   { subscriptions: listed }: GatewayzOptions,
 ): object {
-  const count = subscriptions.length;
   return {
     name,
     ...interestMode,
     num_subs: omitEmpty(count),
-    num_queue_subs: omitEmpty(subscriptions.filter(({ queue }) => queue !== "").length),
-    subscriptions_list:
-      listed === "names" ? formatList(subscriptions, count, ({ subject }) => subject) : undefined,
+    num_queue_subs: omitEmpty(queueCount),
+    subscriptions_list: listed === "names" ? formatSubjects(subjectLines, count) : undefined,
     subscriptions_list_detail:
       listed === "detail"
         ? formatList(subscriptions, count, (one) =>

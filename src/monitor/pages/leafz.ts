@@ -5,7 +5,7 @@ import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { LeafnodeRecord, ServerView } from "../server-view.ts";
-import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
+import { detailList, type SubscriptionListing, subjectList } from "./connz.ts";
 
 const scanBatchSize = 100;
 /** Listing this many without their subscriptions takes about a millisecond, and more in steps. */
@@ -59,7 +59,8 @@ function leafnodeBody(
     in_bytes: connection.received.bytes,
     out_bytes: connection.sent.bytes,
     subscriptions: connection.subscriptions,
-    ...subscriptionLists(view, subscriptions, connection),
+    subscriptions_list: subjectList(view, subscriptions, connection),
+    subscriptions_list_detail: detailList(view, subscriptions, connection),
     compression: omitEmpty(compression),
     proxy: connection.proxy ? { key: connection.proxy } : undefined,
     websocket: omitEmpty(connection.type === "websocket"),

@@ -5,7 +5,7 @@ import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import { subjectListsJson } from "../../links/subject-lists.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
-import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
+import { detailList, type SubscriptionListing, subjectList } from "./connz.ts";
 
 export function routez(view: ServerView, subscriptions: SubscriptionListing): object {
   const { id, name } = view.identity();
@@ -52,7 +52,8 @@ function routeBody(
     in_bytes: connection.received.bytes,
     out_bytes: connection.sent.bytes,
     subscriptions: connection.subscriptions,
-    ...subscriptionLists(view, subscriptions, connection),
+    subscriptions_list: subjectList(view, subscriptions, connection),
+    subscriptions_list_detail: detailList(view, subscriptions, connection),
     account: omitEmpty(connection.account),
     compression: omitEmpty(route.compression),
   };

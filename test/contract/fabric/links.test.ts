@@ -92,11 +92,32 @@ describeFabrics("links", ({ create }) => {
       want(other, subject);
     }
     const first = here.fabric.subjectsOf(other.slot, { after: null, listed: 0, max: 3 });
-    expect(first.subjects).toEqual(["é", "a.*", "b.>"]);
-    expect(here.fabric.subjectsOf(other.slot, { after: first.last, listed: 3, max: 3 })).toEqual({
-      subjects: ["c", "d"],
-      last: null,
-    });
+    expect(first.runs.map(({ subjects }) => subjects).join(" ")).toBe("é a.* b.>");
+    const second = here.fabric.subjectsOf(other.slot, { after: first.last, listed: 3, max: 3 });
+    expect(second.runs.map(({ subjects }) => subjects).join(" ")).toBe("c d");
+    expect(second.last).toBeNull();
+  });
+
+  test("each run of subjects has one account and its own counts, however long they are", () => {
+    const other = link(route);
+    const { fabric } = here;
+    const accounts = [here.account, fabric.openAccount()] as const;
+    const wanted = Array.from({ length: 40 }, (_, at) => ({
+      account: accounts[at % 13 < 11 ? 0 : 1],
+      subject: `s${at}.${"x".repeat(at === 30 ? 20_000 : 1000)}`,
+      queue: at % 3 === 0 ? "q" : "",
+    }));
+    for (const one of wanted) {
+      fabric.links.subscribe({ ...one, link: other.slot, weight: 1, cluster: "" });
+    }
+    const { runs } = fabric.subjectsOf(other.slot, { after: null, listed: 0, max: 100 });
+    for (const { account, subjects, count, queueCount } of runs) {
+      const members = wanted.splice(0, count);
+      expect(members.map((one) => one.account)).toEqual(members.map(() => account));
+      expect(subjects).toBe(members.map(({ subject }) => subject).join(" "));
+      expect(queueCount).toBe(members.filter(({ queue }) => queue !== "").length);
+    }
+    expect(wanted).toEqual([]);
   });
 
   test("an account's traffic is also counted by the kind of link", () => {

@@ -4,6 +4,7 @@ import { goJson } from "../../../src/formats/go-json.ts";
 import {
   GradualList,
   GradualValue,
+  GradualWords,
   isGradual,
   jsonPieces,
 } from "../../../src/formats/gradual-json.ts";
@@ -27,6 +28,7 @@ const values: readonly object[] = [
     yield;
     return { found: [1, 2], list: new GradualList([3], String) };
   }),
+  { none: new GradualWords([]), deep: new GradualList([1], () => new GradualWords(["a b", "c"])) },
   { plain: true },
 ];
 
@@ -108,4 +110,24 @@ test("a piece has many small items, but only one large item", () => {
     return Math.max(...pieces.map((piece) => piece.split("#").length - 1));
   };
   expect([10, 10_000].map(maxItemsPerPiece)).toEqual([64, 1]);
+});
+
+test("words have the same text as a list of strings, whatever they contain", () => {
+  const words = [
+    "a.>",
+    '"',
+    "\\",
+    "\\n",
+    "é",
+    "\udc80",
+    "\u2028",
+    "1e+21",
+    "x".repeat(300),
+    "\ud83d",
+  ];
+  const lines = [words.slice(0, 4).join(" "), words.slice(4).join(" "), "last"];
+  for (const indent of ["", "  "]) {
+    const pieces = jsonPieces({ list: new GradualWords(lines) }, indent);
+    expect([...pieces].join("")).toBe(goJson({ list: [...words, "last"] }, indent));
+  }
 });

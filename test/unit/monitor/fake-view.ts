@@ -359,7 +359,7 @@ export class FakeView implements ServerView {
       : (this.subscriptions.get(connection.id) ?? []);
   }
 
-  subjectsOf(connection: ConnectionRecord | ClosedConnectionRecord): readonly string[] {
+  subjectLinesOf(connection: ConnectionRecord | ClosedConnectionRecord): readonly string[] {
     return this.subscriptionsOf(connection).map(({ subject }) => subject);
   }
 
