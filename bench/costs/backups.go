@@ -125,5 +125,48 @@ func backupRows() {
 				expect(len(must(kv.Get(ctx, "k.100")).Value()), 256)
 			}
 		})
+		backup("rollback-keys", 0, 1, func(r *rig, directory string) step {
+			r.needs(3)
+			kv := r.bucket(jetstream.KeyValueConfig{}, keys, keys)
+			r.command("backup", "create", directory)
+			return func(int) {
+				must(kv.Put(ctx, "k.100", nil))
+				r.command("backup", "rollback", directory, "b", "--at", "0s", "--keys", "k.100")
+				expect(len(must(kv.Get(ctx, "k.100")).Value()), 256)
+			}
+		})
+		// An operation is a key that was added after the point.
+		backup("rollback-flood", 0, keys/2, func(r *rig, directory string) step {
+			kv := r.bucket(jetstream.KeyValueConfig{}, 100, 100)
+			r.command("backup", "create", directory)
+			return func(int) {
+				r.fill(keys/2, 16, func(i int) string { return fmt.Sprint("$KV.b.flood.", i) })
+				r.command("backup", "rollback", directory, "b", "--at", "0s")
+				expect(count(must(kv.ListKeys(ctx)).Keys()), 100)
+			}
+		})
+		// One message in 100 has the subject.
+		backup("replay-subject", 0, 1, func(r *rig, directory string) step {
+			r.needs(3)
+			s := r.stream(config{}, messages)
+			r.command("backup", "create", directory)
+			return func(int) {
+				check(s.Purge(ctx, jetstream.WithPurgeSubject("s.7.*")))
+				r.command("backup", "replay", directory, "s", "--subject", "s.7.*")
+				r.expectMessages("s", messages)
+			}
+		})
+		// Each step adds a point, and then removes the one before it.
+		backup("list-prune", 0, 1, func(r *rig, directory string) step {
+			r.needs(3)
+			r.stream(config{}, messages)
+			r.command("backup", "create", directory)
+			return func(int) {
+				r.fill(messages/100, 256, subject)
+				r.command("backup", "create", directory)
+				expect(strings.Count(r.command("backup", "list", directory), " messages, "), 2)
+				expect(strings.Contains(r.command("backup", "prune", directory, "--keep", "0s"), "removed 1 point,"), true)
+			}
+		})
 	})
 }

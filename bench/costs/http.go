@@ -123,6 +123,7 @@ func httpRows() {
 		}
 		httpCoreRows(addGateway, times)
 		httpStreamRows(addGateway, times)
+		httpJobRows(addGateway, times)
 		httpBucketRows(addGateway, times)
 		httpObjectRows(addGateway, times)
 		add("http-download-small"+suffix, 1000, 1, 1, downloadSmall(100*times))
@@ -210,6 +211,34 @@ func httpStreamRows(add addHTTP, times int) {
 				expect(fetched[k].Seq, i*batch+k+1)
 				g.call(200, "POST", "acks/"+fetched[k].Ack, nil)
 			})
+		}
+	})
+}
+
+// The size is the number of jobs in a fetch. An operation is a job.
+func httpJobRows(add addHTTP, times int) {
+	batch := 10 * times
+	// settle fetches a batch, and responds to each job with the action.
+	settle := func(g *gateway, action string) {
+		fetched := fromJSON[[]httpMessage](g.call(200, "POST", fmt.Sprint("streams/s/consumers/c/fetch?batch=", batch), nil))
+		expect(len(fetched), batch)
+		inParallel(batch, 8, func(k int) { g.call(200, "POST", "acks/"+fetched[k].Ack+"?action="+action, nil) })
+	}
+	add("fair-fetch-ack", 100/times, batch, 1, func(g *gateway) step {
+		s, jobs := g.stream(config{}, 0), g.total*batch
+		g.fill(jobs, 256, func(i int) string { return fmt.Sprint("s.", i*100/jobs) })
+		must(s.CreateConsumer(ctx, consumer{Durable: "c", Metadata: fairByTenant()}))
+		return func(int) { settle(g, "ack") }
+	})
+	// Each job waits for its backoff, which outlasts the row.
+	add("retry-nak", 100/times, batch, 1, func(g *gateway) step {
+		g.needs(3)
+		jobs := g.total * batch
+		c := must(g.stream(config{}, jobs).CreateConsumer(ctx, consumer{Durable: "c", AckWait: time.Hour, MaxDeliver: 3, MaxAckPending: jobs, Metadata: retrySettings()}))
+		return func(i int) {
+			if settle(g, "nak"); i == g.total-1 {
+				expect(must(c.Info(ctx)).NumAckPending, jobs)
+			}
 		}
 	})
 }

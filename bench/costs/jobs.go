@@ -22,6 +22,13 @@ func fetchEach(c jetstream.Consumer, deliveries int, handle func(jetstream.Msg))
 	}
 }
 
+// fairByTenant makes the second token of the subject the key of a fair consumer.
+func fairByTenant() map[string]string { return map[string]string{"midge.fair.key": "tokens:2"} }
+
+func retrySettings() map[string]string {
+	return map[string]string{"midge.retry.nak": "backoff", "midge.retry.isolate": "true"}
+}
+
 // fairJobs stores the jobs of one key after another, so that taking turns jumps around the stream.
 // Each step uses a new consumer, which includes reading ahead in the cost. The worker delays each
 // acknowledgement until it has received inFlight further jobs.
@@ -30,7 +37,7 @@ func fairJobs(jobs, keys, inFlight int) func(*rig) step {
 		s := r.stream(config{}, 0)
 		r.fill(jobs, 128, func(i int) string { return fmt.Sprint("s.", i*keys/jobs) })
 		return func(int) {
-			c := must(s.CreateConsumer(ctx, consumer{Durable: "c", AckWait: time.Hour, MaxAckPending: 1000 + 2*inFlight, Metadata: map[string]string{"midge.fair.key": "tokens:2"}}))
+			c := must(s.CreateConsumer(ctx, consumer{Durable: "c", AckWait: time.Hour, MaxAckPending: 1000 + 2*inFlight, Metadata: fairByTenant()}))
 			var open []jetstream.Msg
 			fetchEach(c, jobs, func(m jetstream.Msg) {
 				if open = append(open, m); len(open) > inFlight {
@@ -50,8 +57,7 @@ func fairJobs(jobs, keys, inFlight int) func(*rig) step {
 // retriedJobs's operation is a job that succeeds at its second attempt, which is not its last.
 func retriedJobs(jobs int) func(*rig) step {
 	return func(r *rig) step {
-		metadata := map[string]string{"midge.retry.nak": "backoff", "midge.retry.isolate": "true"}
-		c := must(r.stream(config{}, r.total*jobs).CreateConsumer(ctx, consumer{Durable: "c", BackOff: []time.Duration{200 * time.Millisecond, time.Hour}, MaxDeliver: 3, MaxAckPending: jobs, Metadata: metadata}))
+		c := must(r.stream(config{}, r.total*jobs).CreateConsumer(ctx, consumer{Durable: "c", BackOff: []time.Duration{200 * time.Millisecond, time.Hour}, MaxDeliver: 3, MaxAckPending: jobs, Metadata: retrySettings()}))
 		return func(int) {
 			for left := jobs; left > 0; {
 				fetchEach(c, left, func(m jetstream.Msg) {
@@ -67,11 +73,28 @@ func retriedJobs(jobs int) func(*rig) step {
 	}
 }
 
+// cappedJobs limits each key to two jobs in flight, so most keys wait for an acknowledgement.
+func cappedJobs(jobs, keys int) func(*rig) step {
+	return func(r *rig) step {
+		s := r.stream(config{}, 0)
+		r.fill(jobs, 128, func(i int) string { return fmt.Sprint("s.", i*keys/jobs) })
+		metadata := fairByTenant()
+		metadata["midge.fair.max_in_flight"] = "2"
+		return func(int) {
+			c := must(s.CreateConsumer(ctx, consumer{Durable: "c", AckWait: time.Hour, Metadata: metadata}))
+			fetchEach(c, jobs, func(m jetstream.Msg) { check(m.Ack()) })
+			until("the last acknowledgement", func() bool { return must(c.Info(ctx)).AckFloor.Stream == uint64(jobs) })
+			check(s.DeleteConsumer(ctx, "c"))
+		}
+	}
+}
+
 func jobRows(suffix string, times int) {
 	jobs := 20000 * times
 	addJetStream("fair-10-keys"+suffix, 1, 0, jobs, 1, fairJobs(jobs, 10, 0))
 	addJetStream("fair-1000-keys"+suffix, 1, 1, jobs, 1, fairJobs(jobs, 1000, 0))
 	addJetStream("fair-many-keys"+suffix, 1, 0, jobs, 1, fairJobs(jobs, jobs/2, 0))
 	addJetStream("fair-in-flight"+suffix, 1, 0, jobs, 1, fairJobs(jobs, 2, jobs/2))
-	addJetStream("retry-settings"+suffix, 1, 0, jobs/20, 1, retriedJobs(jobs/20))
+	addJetStream("fair-capped"+suffix, 1, 0, jobs/2, 1, cappedJobs(jobs/2, 50))
+	addJetStream("retry-settings"+suffix, 1, 1, jobs/20, 1, retriedJobs(jobs/20))
 }

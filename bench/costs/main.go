@@ -203,7 +203,7 @@ func main() {
 	flag.Parse()
 	for _, addRows := range []func(){
 		coreRows, accountRows, streamRows, removalRows, searchRows, monitoringRows, mqttRows, httpRows,
-		backupRows, tierRows, commandRows, oidcRows, lightRows,
+		protectionRows, backupRows, tierRows, commandRows, oidcRows, lightRows,
 	} {
 		addRows()
 	}

@@ -265,8 +265,25 @@ var absentReaderScene = scene{"absent-readers-r1", 50, func(r *rig, count int) {
 	r.fill(count, 1, func(i int) string { return fmt.Sprint("s.d1.tenant", i) })
 }, []probe{{"metrics", 20, 1, ask("/metrics", lists("\njetstream_consumer_num_pending{", unpaged))}}}
 
+// Each of ten fair consumers has so many waiting keys, and one job in flight.
+var fairScene = scene{"fair-keys-r1", 1000, func(r *rig, count int) {
+	r.startMonitoredJetStream(1, 0)
+	s := r.stream(config{}, 0)
+	r.fill(2*count, 16, func(i int) string { return fmt.Sprint("s.", i%count) })
+	for i := range 10 {
+		c := must(s.CreateConsumer(ctx, consumer{Durable: fmt.Sprint("c", i), AckWait: time.Hour, Metadata: fairByTenant()}))
+		must(c.Next())
+		until("the keys", func() bool { return must(c.Info(ctx)).Config.Metadata["midge.fair.waiting_keys"] == fmt.Sprint(count) })
+	}
+}, []probe{
+	{"consumer-info", 200, 3, ask("$JS.API.CONSUMER.INFO.s.c1", counts("waiting_keys"))},
+	{"jsz", 40, 3, ask("/jsz?consumers=1", has(`"oldest_unfinished"`))},
+	{"metrics", 40, 3, ask("/metrics", lists("\nmidge_consumer_fair_key_waiting_messages{", 100))},
+	{"dashboard", 40, 3, []inquiry{diagnosis, {"/dashboard/stream?account=A&name=s", has(`"c1"`)}}},
+}}
+
 func scenes() []scene {
-	return append(linkScenes(), connectionScene, consumerScene, accountScene, leafScene, clusterScene, absentReaderScene,
+	return append(linkScenes(), connectionScene, consumerScene, accountScene, leafScene, clusterScene, absentReaderScene, fairScene,
 		queueScene(1, 100, loadz, probe{"ping-jsz", 80, 0, ask(`$SYS.REQ.SERVER.PING.JSZ {"streams":true}`, lists(`"first_seq"`, unpaged))}),
 		queueScene(3, 20, probe{"raftz", 50, 0, ask("/raftz", has(`"_meta_"`))}))
 }

@@ -13,6 +13,7 @@ import (
 	version5 "github.com/eclipse/paho.golang/paho"
 	paho "github.com/eclipse/paho.mqtt.golang"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"midge/bench/launcher"
 )
 
@@ -288,6 +289,17 @@ func mqttMessageRows(add addMQTT, times int) {
 			sensor.publishAll(20, 1, false, readings(i, 20, 256))
 			if i%40 == 39 {
 				until("the messages", func() bool { return must(s.Info(ctx)).State.Msgs == uint64(20*(i+1)) })
+			}
+		}
+	})
+	// The size is the number of devices, each of which is a key. An operation is a finished job.
+	add("to-fair-queue", 40, 20, 1, func(b *broker) step {
+		s, sensor := b.stream(config{Retention: jetstream.WorkQueuePolicy}, 0), b.connect("sensor")
+		done := work(s, consumer{Durable: "c", Metadata: fairByTenant()}, make(chan bool, 20))
+		return func(i int) {
+			sensor.publishAll(20, 1, false, func(k int) (string, []byte) { return fmt.Sprintf("s/%d/x", (20*i+k)%(100*times)), body(i+k, 256) })
+			for range 20 {
+				expect(receive(done), true)
 			}
 		}
 	})

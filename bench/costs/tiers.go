@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -44,6 +46,34 @@ func tierRows() {
 		add("tier-upload"+suffix, 1, messages, 1, func(r *rig) step {
 			s := r.tieredStream()
 			return func(int) { r.fill(messages, 1024, subject); awaitUpload(s) }
+		})
+		// An operation is the deletion of the stream, and its return from the copy that is kept.
+		add("tier-undelete"+suffix, 1, 1, 1, func(r *rig) step {
+			r.needs(3)
+			s := r.tieredStream()
+			r.fill(messages, 1024, subject)
+			awaitUpload(s)
+			type listed struct {
+				Copy    string
+				Deleted bool
+			}
+			// list returns the copies that are deleted, or those that are not.
+			list := func(isDeleted bool) (ids []string) {
+				for line := range strings.Lines(r.command("tier", "list", "--json")) {
+					if one := fromJSON[listed]([]byte(line)); one.Deleted == isDeleted {
+						ids = append(ids, one.Copy)
+					}
+				}
+				return
+			}
+			return func(int) {
+				r.command("tier", "upload", "s")
+				id := list(false)[0]
+				check(r.js.DeleteStream(ctx, "s"))
+				until("the deleted copy", func() bool { return slices.Contains(list(true), id) })
+				r.command("tier", "restore", "s", "--copy", id)
+				r.expectMessages("s", messages)
+			}
 		})
 		// Each message is read once, so that no cache has it.
 		add("tier-replay"+suffix, 1, messages, 1, func(r *rig) step {
