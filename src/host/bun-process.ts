@@ -11,6 +11,7 @@ import { isAheadOfTime } from "./build-kind.ts";
 import { ownCgroup } from "./cgroup.ts";
 import { localOffsetMinutes } from "./logging/local-time.ts";
 import { kernelText } from "./system/kernel-files.ts";
+import { readResidentBytes } from "./system/resident-memory.ts";
 import { system } from "./system/system.ts";
 
 /**
@@ -70,12 +71,12 @@ export class BunProcess implements ProcessInfo {
   }
 
   /**
-   * Falls back to the last known value, because reading it needs a file descriptor and there may be
-   * none left.
+   * Falls back to the last known value, because reading it may need a file descriptor and there may
+   * be none left.
    */
   residentBytes(): number {
     try {
-      this.#residentBytes = process.memoryUsage.rss();
+      this.#residentBytes = readResidentBytes();
     } catch {
       // Keep the last known value.
     }

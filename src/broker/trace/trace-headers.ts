@@ -83,22 +83,16 @@ function linesOf(block: string): Lines {
   return lines;
 }
 
-/**
- * Sorts the keys, as Go's encoder does. The result is an ordinary object, because JSON.stringify is
- * many times slower for a document that contains an object without a prototype.
- */
+/** Sorts the keys, as Go's encoder does. The result has no prototype, so that any key is valid. */
 function readableHeaders(lines: Lines): Readonly<Record<string, readonly string[]>> {
-  const headers: [string, string[]][] = [];
+  const headers: Record<string, string[]> = Object.create(null);
   const sorted = lines.length > 1 ? lines.toSorted((a, b) => compareText(a[0], b[0])) : lines;
   for (const line of sorted) {
-    const last = headers.at(-1);
-    if (last?.[0] === line[0]) {
-      last[1].push(line[1]);
-    } else {
-      headers.push([line[0], [line[1]]]);
-    }
+    const values = headers[line[0]] ?? [];
+    values.push(line[1]);
+    headers[line[0]] = values;
   }
-  return Object.fromEntries(headers);
+  return headers;
 }
 
 function afterWhitespace(text: string, start: number): number {

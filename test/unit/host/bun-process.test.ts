@@ -18,14 +18,14 @@ describe("the process", () => {
   test("knows its id, memory, cores and host", () => {
     const own = new BunProcess("midge");
     expect(own.pid).toBe(process.pid);
-    expect(own.residentBytes()).toBeGreaterThan(1_000_000);
+    expect(own.residentBytes() / process.memoryUsage.rss()).toBeWithin(0.75, 1.25);
     expect(own.heapBytes()).toBeWithin(100_000, 2 ** 32);
     expect(own.cores).toBeGreaterThan(0);
     expect(own.hostName.length).toBeGreaterThan(0);
   });
 
   test.skipIf(lacks("/proc"))(
-    "reports its last known memory usage when no file descriptor is available",
+    "reports its memory usage when no file descriptor is available",
     () => {
       const host = JSON.stringify(join(import.meta.dir, "../../../src/host/bun-process.ts"));
       const program = `
@@ -35,13 +35,21 @@ import { BunProcess } from ${host};
       const own = new BunProcess();
       const before = own.residentBytes();
       try { for (;;) openSync("/dev/null", "r"); } catch {}
-      process.exit(before > 0 && own.residentBytes() === before ? 0 : 3);
+      process.exit(before > 0 && own.residentBytes() > before / 2 ? 0 : 3);
     `;
       const limited = ["/bin/sh", "-c", 'ulimit -n 64; exec "$@"', "sh", process.execPath, "-e"];
       const done = Bun.spawnSync([...limited, program], { timeout: 15_000 });
       expect([done.exitCode, done.stderr.toString()]).toEqual([0, ""]);
     },
   );
+
+  test.skipIf(lacks("/proc"))("its resident size grows with the memory that it touches", () => {
+    const own = new BunProcess();
+    const bytes = new Uint8Array(256 * 1024 * 1024);
+    const before = own.residentBytes();
+    bytes.fill(1);
+    expect(own.residentBytes() - before).toBeGreaterThan(bytes.length / 4);
+  });
 
   test("uses the given executable name when it runs from source", () => {
     expect(new BunProcess("midge").executableName).toBe("midge");
