@@ -2,7 +2,7 @@
 // nats-server use.
 
 import { accepted, type Result, refused } from "../base/result.ts";
-import { textAt, utf8Bytes } from "../base/text.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { bigNanosPerSecond } from "../base/time-units.ts";
 import { writeDigits } from "./digits.ts";
 import { goQuote } from "./go-quote.ts";
@@ -36,8 +36,16 @@ const maxCachedDays = 4096;
 /** The dates of recent results, by days since 1970. A list has many times, on few days. */
 const dates: Map<number, Uint8Array> = new Map();
 const timeBytes: Uint8Array = utf8Bytes("0000-00-00T00:00:00.000000000Z");
+/** The day whose date is in `timeBytes`. */
+let writtenDay: number | null = null;
 const [hoursAt, minutesAt, secondsAt, pointAt] = [11, 14, 17, 19];
 const [point, zero, utcZone] = [0x2e, 0x30, 0x5a];
+/** The starts of `timeBytes`, by length. */
+const timeViews: readonly Uint8Array[] = Array.from({ length: timeBytes.length + 1 }, (_, length) =>
+  timeBytes.subarray(0, length),
+);
+const decoder: TextDecoder = new TextDecoder();
+const secondTexts: readonly string[] = Array.from({ length: 60 }, (_, seconds) => `${seconds}s`);
 
 /**
  * Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. A time
@@ -53,13 +61,18 @@ export function goTime(anyNanos: bigint): string {
     fraction += 1_000_000_000;
   }
   const day = Math.floor(seconds / secondsPerDay);
-  const ofDay = seconds - day * secondsPerDay;
+  // With 32-bit integers, a remainder needs no function call.
+  const ofDay = (seconds - day * secondsPerDay) | 0;
+  const minutes = (ofDay / 60) | 0;
   // Joining strings would allocate each part, and the encoder of a response would have to flatten
   // the result.
   const bytes = timeBytes;
-  bytes.set(dates.get(day) ?? addDate(day));
-  writeDigits(bytes, hoursAt, 2, Math.floor(ofDay / 3600));
-  writeDigits(bytes, minutesAt, 2, Math.floor(ofDay / 60) % 60);
+  if (day !== writtenDay) {
+    bytes.set(dates.get(day) ?? addDate(day));
+    writtenDay = day;
+  }
+  writeDigits(bytes, hoursAt, 2, (minutes / 60) | 0);
+  writeDigits(bytes, minutesAt, 2, minutes % 60);
   writeDigits(bytes, secondsAt, 2, ofDay % 60);
   bytes[pointAt] = point;
   writeDigits(bytes, pointAt + 1, 9, fraction);
@@ -68,7 +81,7 @@ export function goTime(anyNanos: bigint): string {
     end--;
   }
   bytes[end] = utcZone;
-  return textAt(bytes, 0, end + 1);
+  return decoder.decode(timeViews[end + 1]);
 }
 
 function addDate(day: number): Uint8Array {
@@ -102,10 +115,10 @@ export function goDuration(nanos: number): string {
     return `${sign}${length}ns`;
   }
   if (length < 1_000_000) {
-    return `${sign}${Math.floor(length / 1000)}${decimals(length % 1000, 3)}µs`;
+    return `${sign}${(length / 1000) | 0}${decimals((length | 0) % 1000, 3)}µs`;
   }
   if (length < 1_000_000_000) {
-    return `${sign}${Math.floor(length / 1_000_000)}${decimals(length % 1_000_000, 6)}ms`;
+    return `${sign}${(length / 1_000_000) | 0}${decimals((length | 0) % 1_000_000, 6)}ms`;
   }
   const seconds = Math.floor(length / 1_000_000_000);
   const rest = `${seconds % 60}${decimals(length % 1_000_000_000, 9)}s`;
@@ -121,6 +134,10 @@ export function goDuration(nanos: number): string {
 export function goUptime(nanos: bigint): string {
   const seconds = nanos > 0n ? Number(nanos / bigNanosPerSecond) : 0;
   const minutes = Math.floor(seconds / 60);
+  const last = secondTexts[seconds - minutes * 60] ?? "0s";
+  if (minutes === 0) {
+    return last;
+  }
   const hours = Math.floor(minutes / 60);
   const days = Math.floor(hours / 24);
   const years = Math.floor(days / 365);
@@ -131,10 +148,7 @@ export function goUptime(nanos: bigint): string {
   if (hours > 0) {
     text += `${hours % 24}h`;
   }
-  if (minutes > 0) {
-    text += `${minutes % 60}m`;
-  }
-  return `${text}${seconds % 60}s`;
+  return `${text}${minutes % 60}m${last}`;
 }
 
 /**
