@@ -1,4 +1,5 @@
-// This file defines the rows in which large JSON messages are stored: plain, compressed or encrypted.
+// This file defines the rows in which large JSON messages are stored: plain, compressed or
+// encrypted.
 
 package main
 

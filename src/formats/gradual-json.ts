@@ -51,6 +51,19 @@ export class GradualList<Item> {
 }
 
 /**
+ * Like a `GradualList`, but a list that needs only one step is made at once. No item may be lazy.
+ */
+export function gradualIfLong<Item>(
+  items: readonly Item[],
+  make: (item: Item) => unknown,
+  itemsPerStep: number,
+): object {
+  return items.length > itemsPerStep
+    ? new GradualList(items, make, itemsPerStep)
+    : items.map((item) => make(item)).filter((member) => member !== undefined);
+}
+
+/**
  * A list of strings without spaces, such as subjects. It is written without creating a string for
  * each item.
  */
@@ -74,7 +87,11 @@ export function wordsOf(lines: Iterable<string>): readonly string[] {
   for (const line of lines) {
     text = text === "" ? line : `${text} ${line}`;
   }
-  return text === "" ? [] : text.split(" ");
+  if (text.includes(" ")) {
+    return text.split(" ");
+  }
+  // Most clients have one subscription, and `split` is slow even then.
+  return text === "" ? [] : [text];
 }
 
 export class GradualValue {

@@ -320,6 +320,10 @@ export class ServerStatus implements ServerView {
     return this.#from.jetStream.engine;
   }
 
+  hasJetStream(): boolean {
+    return this.#from.jetStream.engine !== null;
+  }
+
   jetStreamStats(): JetStreamStats | null {
     const { jetStream, options } = this.#from;
     const { engine, storeDirectory } = jetStream;
@@ -365,7 +369,7 @@ export class ServerStatus implements ServerView {
   }
 
   accountNames(): readonly string[] {
-    return Array.from(this.#from.accounts.all, ({ name }) => name);
+    return [...this.#from.accounts.all].map(({ name }) => name);
   }
 
   accountTraffic(name: string): AccountTraffic | undefined {

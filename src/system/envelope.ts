@@ -25,20 +25,20 @@ function sortedOrOmitted(entries: Entries): Entries | undefined {
  * Stamps carry a sequence number, so a subscriber to all of a server's messages can detect gaps.
  */
 export class Stamps {
-  readonly #view: Pick<SystemView, "identity" | "jetStreamStats">;
+  readonly #view: Pick<SystemView, "identity" | "hasJetStream">;
   readonly #clock: Clock;
   /** The maps of the identity are immutable, so each is sorted once. */
   readonly #sorted: WeakMap<Entries, Entries | undefined> = new WeakMap();
   #sequence = 0;
 
-  constructor(view: Pick<SystemView, "identity" | "jetStreamStats">, clock: Clock) {
+  constructor(view: Pick<SystemView, "identity" | "hasJetStream">, clock: Clock) {
     this.#view = view;
     this.#clock = clock;
   }
 
   next(): Readonly<Record<string, unknown>> {
     const identity = this.#view.identity();
-    const hasJetStream = this.#view.jetStreamStats() !== null;
+    const hasJetStream = this.#view.hasJetStream();
     this.#sequence += 1;
     return {
       name: identity.name,

@@ -30,6 +30,7 @@ export interface SystemView {
   routeConnections(): readonly ConnectionRecord[];
   /** One entry for each outbound gateway connection. */
   gatewayConnections(): readonly GatewayStatus[];
+  hasJetStream(): boolean;
   /** Null if JetStream is disabled. */
   jetStreamStats(): JetStreamStats | null;
   /** Undefined when there is no such account. */

@@ -290,7 +290,12 @@ export class SubscriptionReader {
 
   /** Describes the subscriptions collected by the module's last lookup. */
   found(count: number): readonly SubscriptionDetail[] {
-    return Array.from(this.#collected(count), (ref) => this.describe(ref as SubscriptionRef));
+    const first = unsigned(this.#exports.collected()) / 4;
+    const details: SubscriptionDetail[] = [];
+    for (let at = first; at < first + count; at++) {
+      details.push(this.describe(this.#words[at] as SubscriptionRef));
+    }
+    return details;
   }
 
   #collected(count: number): Int32Array {

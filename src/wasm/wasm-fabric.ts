@@ -197,13 +197,13 @@ export class WasmFabric implements Fabric {
   }
 
   #accountCountersAt(handle: number): AccountCounters {
-    const read = (which: number): number => this.#exports.accountCounter(handle | 0, which);
+    const exports = this.#exports;
     return {
-      inMessages: read(0),
-      inBytes: read(1),
-      outMessages: read(2),
-      outBytes: read(3),
-      subscriptions: read(4),
+      inMessages: exports.accountCounter(handle | 0, 0),
+      inBytes: exports.accountCounter(handle | 0, 1),
+      outMessages: exports.accountCounter(handle | 0, 2),
+      outBytes: exports.accountCounter(handle | 0, 3),
+      subscriptions: exports.accountCounter(handle | 0, 4),
     };
   }
 

@@ -1,7 +1,7 @@
 // Renders /accstatz: each account's connections, subscriptions and message counts.
 
 import { goTime } from "../../formats/go-time.ts";
-import { GradualList } from "../../formats/gradual-json.ts";
+import { gradualIfLong } from "../../formats/gradual-json.ts";
 import { accountCountBody } from "../../system/account-counts.ts";
 import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { ServerView } from "../server-view.ts";
@@ -20,7 +20,7 @@ export function accstatz(view: ServerView, options: AccstatzOptions): object {
     server_id: view.identity().id,
     now: goTime(view.nowNanos()),
     // There may be tens of thousands of accounts.
-    account_statz: new GradualList(
+    account_statz: gradualIfLong(
       namesOf(view, options),
       (name) => {
         const traffic = view.accountTraffic(name);

@@ -2,7 +2,7 @@
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
-import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type {
@@ -13,7 +13,13 @@ import type {
 import { subjectText } from "../../formats/distinguished-name.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
-import { GradualList, GradualValue, GradualWords, wordsOf } from "../../formats/gradual-json.ts";
+import {
+  GradualList,
+  GradualValue,
+  GradualWords,
+  gradualIfLong,
+  wordsOf,
+} from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { roundedRttNanos } from "../../system/events.ts";
 import type { ServerView } from "../server-view.ts";
@@ -77,10 +83,18 @@ export function connz(view: ServerView, options: ConnzOptions): PageResult {
   }
   const now = view.nowNanos();
   const window = windowOf(options.offset, options.connectionId === 0 ? options.limit : 1);
-  if (options.account !== "" && view.accountTraffic(options.account) === undefined) {
+  const traffic = options.account === "" ? null : view.accountTraffic(options.account);
+  if (traffic === undefined) {
     return accepted({ ...page("", now, 0, window, 0), connections: null });
   }
-  return accepted(new GradualValue(() => pageOf(view, options, now, window)));
+  const find = (): Gradual<object> => pageOf(view, options, now, window);
+  const isShort =
+    traffic !== null &&
+    traffic.connections + traffic.leafnodes <= connectionsPerStep &&
+    options.state === "open" &&
+    options.connectionId === 0 &&
+    options.filterSubject === "";
+  return accepted(isShort ? atOnce(find()) : new GradualValue(find));
 }
 
 export function orderOf(sort: string, nowNanos: bigint): ConnectionOrder {
@@ -126,13 +140,14 @@ function* pageOf(
     first.add(connection);
   });
   const list = first.items().slice(offset);
+  const bodyOf = (connection: Listed): object => connectionBody(view, options, connection, now);
   return {
     ...page(view.identity().id, now, total, { offset, limit }, list.length),
-    connections: new GradualList(
-      list,
-      (connection) => connectionBody(view, options, connection, now),
-      connectionsPerStep,
-    ),
+    // A connection's list of subscriptions may be lazy.
+    connections:
+      options.subscriptions === "none"
+        ? gradualIfLong(list, bodyOf, connectionsPerStep)
+        : new GradualList(list, bodyOf, connectionsPerStep),
   };
 }
 

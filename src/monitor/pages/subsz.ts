@@ -1,10 +1,10 @@
 // Renders /subsz: statistics of the interest graph and, on request, its subscriptions.
 
-import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { pushAll } from "../../base/lists.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { goTime } from "../../formats/go-time.ts";
-import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
+import { GradualValue, gradualIfLong } from "../../formats/gradual-json.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import type { InterestStats } from "../../system/server-stats.ts";
 import type { InterestStatistics } from "../../wasm/fabric.ts";
@@ -31,7 +31,15 @@ export function subsz(view: ServerView, options: SubszOptions): PageResult {
     return refused(`invalid test subject, must be valid publish subject: ${test}`);
   }
   const window = windowOf(options.offset, options.limit);
-  return accepted(new GradualValue(() => pageOf(view, options, window)));
+  const page = (): Gradual<object> => pageOf(view, options, window);
+  return accepted(isShort(view, options) ? atOnce(page()) : new GradualValue(page));
+}
+
+/** Whether the page takes no longer than one step. */
+function isShort(view: ServerView, { subscriptions, account }: SubszOptions): boolean {
+  return (
+    !subscriptions || (account !== "" && statsOf(view, account).subscriptions <= scanBatchSize)
+  );
 }
 
 function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradual<object> {
@@ -55,7 +63,7 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
       one.connectionId,
       tags.getOrInsertComputed(one.account, tagOf),
     );
-  const listed = new GradualList(list, bodyOf, scanBatchSize);
+  const listed = gradualIfLong(list, bodyOf, scanBatchSize);
   return {
     server_id: view.identity().id,
     now,

@@ -275,7 +275,7 @@ describe("accstatz", () => {
     expect(written(page)).toMatchObject({ account_statz: [count("A", 2, 4)] });
   });
 
-  test("reads each account only when it is written out, since there may be very many", () => {
+  test("reads each of many accounts only when it is written out", () => {
     const looked: string[] = [];
     const watched = Object.create(view, {
       accountTraffic: {
@@ -285,7 +285,8 @@ describe("accstatz", () => {
         },
       },
     });
-    const pieces = jsonPieces(accstatz(watched, { accounts: [], includesUnused: true }));
+    const accounts = ["$G", ...Array.from({ length: 100 }, () => "A")];
+    const pieces = jsonPieces(accstatz(watched, { accounts, includesUnused: true }));
     expect(looked).toEqual([]);
     while (looked.length === 0) {
       pieces.next();

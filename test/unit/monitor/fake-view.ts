@@ -96,6 +96,10 @@ export class FakeView implements ServerView {
     return this.streams;
   }
 
+  hasJetStream(): boolean {
+    return this.jetStreamStatus !== null;
+  }
+
   jetStreamStats(): JetStreamStats | null {
     return this.jetStreamStatus;
   }

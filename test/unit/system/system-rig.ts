@@ -78,6 +78,10 @@ export function trafficOf(name: string, connections: number): AccountTraffic {
 }
 
 export class FakeSystemView implements SystemView {
+  hasJetStream(): boolean {
+    return false;
+  }
+
   jetStreamStats(): null {
     return null;
   }
