@@ -228,10 +228,10 @@ export class JwtDirectory implements AccountResolver {
   }
 
   #isDeletedBy(requestPath: () => string, publicKey: string, jwt: string): boolean {
-    if (!isNkeyId(publicKey, "account") || this.fetch(publicKey) !== null) {
+    const path = this.#pathOf(publicKey);
+    if (!isNkeyId(publicKey, "account") || this.#early?.has(publicKey) || this.#disk.exists(path)) {
       return false;
     }
-    const path = this.#pathOf(publicKey);
     const deletedAt = Math.max(
       this.#issueTimeIn(`${path}${deletedEnding}`),
       this.#issueTimeIn(requestPath()),
@@ -244,8 +244,10 @@ export class JwtDirectory implements AccountResolver {
    * store the delete request in place of the deleted JWT.
    */
   #issueTimeIn(path: string): number {
-    const text = this.#disk.exists(path) ? this.#disk.readText(path).trim() : "";
-    const jwt = previewJwt(null, text, this.#crypto);
+    if (!this.#disk.exists(path)) {
+      return -1;
+    }
+    const jwt = previewJwt(null, this.#disk.readText(path).trim(), this.#crypto);
     return jwt.ok ? jwt.value.issuedAt : -1;
   }
 

@@ -3,14 +3,14 @@
 
 import { mappingError } from "../accounts/mappings.ts";
 import { unanswered } from "../auth/auth-result.ts";
-import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
+import type { AccountClaims } from "../auth/jwt/account-claims.ts";
 import {
   type AccountJwtStatus,
   type AccountResolver,
   MemoryResolver,
   ResolverUnavailable,
 } from "../auth/jwt/account-resolver.ts";
-import { decodeJwtOf, timeError } from "../auth/jwt/jwt.ts";
+import { type Jwt, timeError } from "../auth/jwt/jwt.ts";
 import type { Trust } from "../auth/jwt/trust.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -20,6 +20,7 @@ import { emptyAccount, type Options } from "../config/options/options.ts";
 import { isAlgorithmAllowed, isNkeyId } from "../formats/ml-dsa-nkey.ts";
 import type { Host } from "../ports/host.ts";
 import type { TlsSettings } from "../ports/tls.ts";
+import { AccountJwtReader } from "./account-jwt-reader.ts";
 import { AwaitedAccounts } from "./awaited-accounts.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
 import { olderJwtError, type PushTarget, type Tolerance } from "./jwt-updates.ts";
@@ -39,6 +40,7 @@ export class OperatorMode implements PushTarget, Disposable {
   readonly #host: Host;
   #trust: Trust;
   #jwts: AccountResolver;
+  readonly #reader: AccountJwtReader;
   readonly #sources: Resolvers;
   readonly systemAccount: string;
   readonly failures: LoadFailures;
@@ -58,6 +60,7 @@ export class OperatorMode implements PushTarget, Disposable {
     resolverTls: () => TlsSettings | null,
   ) {
     this.#host = host;
+    this.#reader = new AccountJwtReader(host.crypto);
     this.#options = options;
     this.#algorithms = allowedAlgorithms;
     this.#trust = trust;
@@ -308,6 +311,10 @@ export class OperatorMode implements PushTarget, Disposable {
     return this.#trust.keyOf(issuer);
   }
 
+  preview(text: string): Result<Jwt, string> {
+    return this.#reader.preview(text);
+  }
+
   isKnown(publicKey: string): boolean {
     return this.#loaded.byKey.has(publicKey) || this.#awaited.has(publicKey);
   }
@@ -430,8 +437,7 @@ export class OperatorMode implements PushTarget, Disposable {
     text: string,
     { mayBeExpired }: Tolerance = {},
   ): Result<AccountClaims, string> {
-    const { crypto } = this.#host;
-    const jwt = decodeJwtOf("account", text, crypto, (issuer) => this.keyOf(issuer));
+    const jwt = this.#reader.decode(text, (issuer) => this.keyOf(issuer));
     if (!jwt.ok) {
       return jwt;
     }
@@ -445,7 +451,7 @@ export class OperatorMode implements PushTarget, Disposable {
       mayBeExpired ? { ...jwt.value, expires: 0 } : jwt.value,
       this.#nowSeconds,
     );
-    const claims = error === null ? readAccountClaims(jwt.value, crypto) : refused(error);
+    const claims = error === null ? this.#reader.claimsOf(jwt.value) : refused(error);
     const activations = claims.ok ? claims.value.imports.flatMap(({ token }) => token ?? []) : [];
     const barred = [jwt.value, ...activations].find(({ algorithm }) => !this.#allows(algorithm));
     return barred === undefined ? claims : refused(`algorithm ${barred.algorithm} is not allowed`);

@@ -255,6 +255,17 @@ export function issueTimeOf(text: string, crypto: Crypto): number {
   return jwt.ok ? jwt.value.issuedAt : -1;
 }
 
+/** Returns the `issuedAt` that the JWT has if it is valid. It verifies nothing. */
+export function claimedIssueTime(text: string): number {
+  const [, body = ""] = text.length > maxJwtBytes ? [] : text.split(".", 2);
+  const claims = guardedRead(() => objectIn(body));
+  return claims.ok ? issueTimeIn(new Fields(claims.value)) : 0;
+}
+
+function issueTimeIn(claims: Fields): number {
+  return claims.integer("iat", 0);
+}
+
 /** Returns an error if the JWT is expired or not yet valid, otherwise null. */
 export function timeError(jwt: Jwt, nowSeconds: number): string | null {
   if (jwt.expires > 0 && nowSeconds >= jwt.expires) {
@@ -311,7 +322,7 @@ function readClaims(object: JsonObject, algorithm: string): Result<Jwt, string> 
     audience: fields.string("aud", ""),
     name: fields.string("name", ""),
     tags: moved.strings("tags"),
-    issuedAt: fields.integer("iat", 0),
+    issuedAt: issueTimeIn(fields),
     expires: fields.integer("exp", 0),
     notBefore: fields.integer("nbf", 0),
     nats,

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, spyOn, test } from "bun:test";
+import { previewJwt } from "../../../src/auth/jwt/jwt.ts";
 import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { JwtDirectory } from "../../../src/resolver/jwt-directory.ts";
@@ -44,6 +45,7 @@ describe("JWTs received from other servers", () => {
       directory: kept,
       trusts: (issuer) => issuer === operator.keys.getPublicKey(),
       keyOf: () => undefined,
+      preview: (text) => previewJwt("account", text, crypto),
       isKnown: () => true,
       runningFetch: () => null,
       errorOf: (_, text) => (text.startsWith("eyJ") ? null : "no token"),

@@ -3,6 +3,7 @@
 // some seeds, the servers are restarted with another `hard_delete` setting between the requests.
 
 import { expect, test } from "bun:test";
+import { previewJwt } from "../../../src/auth/jwt/jwt.ts";
 import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { JwtDirectory } from "../../../src/resolver/jwt-directory.ts";
@@ -45,6 +46,7 @@ class Member {
       directory,
       trusts: () => true,
       keyOf: () => undefined,
+      preview: (text) => previewJwt("account", text, crypto),
       isKnown: () => true,
       runningFetch: () => null,
       errorOf: () => null,
