@@ -91,17 +91,12 @@ export function isJsonObject(value: unknown): value is JsonObject {
  * case-insensitive and the last match wins.
  */
 export class Fields {
-  /** The fields that are not null, by their names in lower case. */
-  readonly #values: Map<string, unknown> = new Map();
+  /** The fields by their names in lower case. */
+  readonly #values: JsonObject;
   #problem: string | null = null;
 
   constructor(object: JsonObject) {
-    for (const name of Object.keys(object)) {
-      const value = object[name];
-      if (value !== null) {
-        this.#values.set(name.toLowerCase(), value);
-      }
-    }
+    this.#values = withLowerCaseNames(object);
   }
 
   /** The first field that had a wrong type; null when all were as asked for. */
@@ -184,7 +179,8 @@ export class Fields {
   }
 
   #value(name: string): unknown {
-    return this.#values.get(name.toLowerCase());
+    const lower = name.toLowerCase();
+    return Object.hasOwn(this.#values, lower) ? (this.#values[lower] ?? undefined) : undefined;
   }
 
   #otherwise<T>(name: string, wanted: string, found: unknown, fallback: T): T {
@@ -193,6 +189,16 @@ export class Fields {
     }
     return fallback;
   }
+}
+
+/** Of the names that differ only in case, the last one that is not null counts. */
+function withLowerCaseNames(object: JsonObject): JsonObject {
+  const names = Object.keys(object);
+  if (names.every((name) => name === name.toLowerCase())) {
+    return object;
+  }
+  const given = names.filter((name) => object[name] !== null);
+  return Object.fromEntries(given.map((name) => [name.toLowerCase(), object[name]]));
 }
 
 function typeNameOf(value: unknown): string {

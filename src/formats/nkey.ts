@@ -32,8 +32,9 @@ const roles = Object.keys(rolePrefixes) as readonly NkeyRole[];
 const seedPrefix = 18 << 3;
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-const digits: ReadonlyMap<string, number> = new Map(
-  [...alphabet].map((letter, value) => [letter, value]),
+/** The value of each letter by its character code, or -1. */
+const digits: Int8Array = Int8Array.from({ length: 128 }, (_, code) =>
+  alphabet.indexOf(String.fromCharCode(code)),
 );
 
 export function encodePublicNkey(role: NkeyRole, key: Uint8Array): string {
@@ -46,7 +47,7 @@ export function decodePublicNkey(text: string): PublicNkey | null {
   const role = raw === null ? null : roleOf(raw[0] ?? -1);
   return raw === null || role === null || raw.length !== 1 + keyLength
     ? null
-    : { role, key: raw.subarray(1) };
+    : { role, key: raw.slice(1) };
 }
 
 export function isPublicNkey(text: string, role: NkeyRole): boolean {
@@ -94,20 +95,19 @@ export function decodeNkeyPayload(text: string): Uint8Array | null {
   if (raw === null || raw.length < 2 + checksumLength) {
     return null;
   }
-  const payload = raw.subarray(0, -checksumLength);
-  const [low = 0, high = 0] = raw.subarray(-checksumLength);
-  return crc16(payload) === (low | (high << 8)) ? payload : null;
+  const end = raw.length - checksumLength;
+  const payload = raw.slice(0, end);
+  return crc16(payload) === ((raw[end] ?? 0) | ((raw[end + 1] ?? 0) << 8)) ? payload : null;
 }
 
 /** CRC-16/XMODEM: polynomial 0x1021, initial value 0. */
 function crc16(bytes: Uint8Array): number {
   let crc = 0;
   for (const byte of bytes) {
-    crc ^= byte << 8;
-    for (let bit = 0; bit < 8; bit++) {
-      crc = (crc & 0x8000) === 0 ? crc << 1 : (crc << 1) ^ 0x1021;
-    }
-    crc &= 0xffff;
+    // These shifts divide eight bits by the polynomial at once.
+    const top = (crc >> 8) ^ byte;
+    const quotient = top ^ (top >> 4);
+    crc = ((crc << 8) ^ (quotient << 12) ^ (quotient << 5) ^ quotient) & 0xffff;
   }
   return crc;
 }
@@ -126,21 +126,22 @@ function base32(bytes: Uint8Array): string {
 }
 
 function bytesOfBase32(text: string): Uint8Array | null {
-  const bytes: number[] = [];
+  const bytes = new Uint8Array(Math.floor((text.length * 5) / 8));
+  let length = 0;
   let buffer = 0;
   let bits = 0;
-  for (const letter of text) {
-    const digit = digits.get(letter);
-    if (digit === undefined) {
+  for (let at = 0; at < text.length; at++) {
+    const digit = digits[text.charCodeAt(at)] ?? -1;
+    if (digit < 0) {
       return null;
     }
     buffer = ((buffer << 5) | digit) & 0xfff;
     bits += 5;
     if (bits >= 8) {
       bits -= 8;
-      bytes.push((buffer >> bits) & 255);
+      bytes[length++] = buffer >> bits;
     }
   }
   // Leftover bits only pad the last character. Like nats-server, the decoder ignores their value.
-  return bits < 5 ? Uint8Array.from(bytes) : null;
+  return bits < 5 ? bytes : null;
 }

@@ -145,22 +145,28 @@ export class S2ChunkReader {
   }
 
   #take(count: number): Uint8Array {
-    const taken = this.#rest.subarray(0, count);
-    this.#rest = this.#rest.length > count ? this.#rest.subarray(count) : nothing;
+    const taken = this.#rest.length > count ? this.#rest.subarray(0, count) : this.#rest;
+    this.#drop(count);
     return taken;
+  }
+
+  #drop(count: number): void {
+    this.#rest = this.#rest.length > count ? this.#rest.subarray(count) : nothing;
   }
 
   /** Returns the body of the next chunk that is not skippable. */
   #nextBody(): Uint8Array | null {
     while (this.#body === null) {
-      this.#skips -= this.#take(this.#skips).length;
+      this.#skips -= this.#skips > 0 ? this.#take(this.#skips).length : 0;
       if (this.#rest.length < headerBytes) {
         // The caller may now reuse its buffer.
         this.#rest = this.#rest.length === 0 ? nothing : Uint8Array.from(this.#rest);
         return null;
       }
-      const [kind = 0, low = 0, middle = 0, high = 0] = this.#take(headerBytes);
-      const length = low | (middle << 8) | (high << 16);
+      const header = this.#rest;
+      const kind = header[0] ?? 0;
+      const length = littleEndian24(header, 1);
+      this.#drop(headerBytes);
       const error = this.#headerError(kind, length);
       if (error !== null) {
         return this.#fail(error);
@@ -248,4 +254,8 @@ export class S2StreamReader {
       throw new S2Error("the stream ends within a chunk");
     }
   }
+}
+
+function littleEndian24(bytes: Uint8Array, at: number): number {
+  return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
 }

@@ -208,6 +208,7 @@ function finished(memory: Uint8Array, kind: ChunkKind, length: number, sum: numb
 
 /** The result is signed, as are the numbers that the module returns. */
 function sumIn(bytes: Uint8Array): number {
-  const [first = 0, second = 0, third = 0, fourth = 0] = bytes.subarray(0, sumBytes);
-  return first | (second << 8) | (third << 16) | (fourth << 24);
+  return (
+    (bytes[0] ?? 0) | ((bytes[1] ?? 0) << 8) | ((bytes[2] ?? 0) << 16) | ((bytes[3] ?? 0) << 24)
+  );
 }

@@ -78,7 +78,7 @@ export function decodeConnect(
   if (!isJsonObject(parsed.value)) {
     return refused("invalid CONNECT: not a JSON object");
   }
-  return decodeFields(withoutNulls(parsed.value), previous);
+  return decodeFields(parsed.value, previous);
 }
 
 /**
@@ -134,11 +134,6 @@ function parse(text: string): Result<unknown, string> {
   return parsed.ok ? parsed : refused("invalid CONNECT: not valid JSON");
 }
 
-/** Drops null fields, because null leaves a field unchanged. */
-function withoutNulls(object: JsonObject): JsonObject {
-  return Object.fromEntries(Object.entries(object).filter(([, value]) => value !== null));
-}
-
 function decodeFields(
   object: JsonObject,
   previous: ConnectOptions,
@@ -179,7 +174,7 @@ function subjectListsProblem(fields: Fields): string | null {
   for (const name of ["import", "export"]) {
     const lists = fields.object(name);
     if (lists !== null) {
-      const inner = new Fields(withoutNulls(lists));
+      const inner = new Fields(lists);
       inner.strings("allow");
       inner.strings("deny");
       if (inner.problem !== null) {
