@@ -1,7 +1,6 @@
 // Implements the WebSocket port on top of BunNetwork. It reads each connection's upgrade request,
 // passes it to a validator, and then opens a WebSocket or sends an HTTP error.
 
-import { createHash } from "node:crypto";
 import type { NetworkError } from "../../base/server-error.ts";
 import { trim } from "../../base/trim.ts";
 import type { Listener, Network, Socket, SocketHandlers } from "../../ports/network.ts";
@@ -47,6 +46,8 @@ const reasons: Readonly<Record<number, string>> = {
 /** The same limit as in nats-server. */
 const maxHeadBytes = 1024 * 1024;
 const headEnd = "\r\n\r\n";
+const oneCharacterPerByte: TextDecoder = new TextDecoder("latin1");
+const textDecoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 interface UpgradeHead {
   readonly method: string;
@@ -60,7 +61,7 @@ interface UpgradeHead {
 }
 
 const requestLine = /^([!#$%&'*+.^_`|~\w-]+) (\S+) HTTP\/1\.[01]$/;
-const headerLine = /^([!#$%&'*+.^_`|~\w-]+):(.*)$/;
+const headerLine = /^[!#$%&'*+.^_`|~\w-]+:.*$/;
 
 function packingUpTo(longestBytes: () => number): MessageCompression {
   return {
@@ -95,7 +96,7 @@ const tooLarge = "ERR_BUFFER_TOO_LARGE";
  * Ignores offers with server_max_window_bits, which could require a smaller window than Bun uses.
  */
 function offersCompression(head: UpgradeHead): boolean {
-  const offers = (head.headers.get("sec-websocket-extensions") ?? "").split(",");
+  const offers = head.headers.get("sec-websocket-extensions")?.split(",") ?? [];
   return offers.some((offer) => {
     const [name = "", ...parameters] = offer.split(";").map((part) => part.trim().toLowerCase());
     return name === extension && !parameters.some((one) => one.startsWith("server_max_window"));
@@ -103,11 +104,12 @@ function offersCompression(head: UpgradeHead): boolean {
 }
 
 function responseOf(first: string, headers: Readonly<Record<string, string>>, body = ""): Buffer {
-  const lines = Object.entries(headers).map(
+  let text = `HTTP/1.1 ${first}\r\n`;
+  for (const name of Object.keys(headers)) {
     // A line break in a value would inject another header.
-    ([name, value]) => `${name}: ${value.replace(/[\r\n]+/g, " ")}\r\n`,
-  );
-  return Buffer.from(`HTTP/1.1 ${first}\r\n${lines.join("")}\r\n${body}`);
+    text += `${name}: ${headers[name]?.replace(/[\r\n]+/g, " ")}\r\n`;
+  }
+  return Buffer.from(`${text}\r\n${body}`);
 }
 
 /**
@@ -208,9 +210,7 @@ class PendingUpgrade implements SocketHandlers {
     const response = responseOf("101 Switching Protocols", {
       Upgrade: "websocket",
       Connection: "Upgrade",
-      "Sec-WebSocket-Accept": createHash("sha1")
-        .update(key + keySuffix)
-        .digest("base64"),
+      "Sec-WebSocket-Accept": Bun.SHA1.hash(key + keySuffix, "base64"),
       ...(packing === null ? {} : { "Sec-WebSocket-Extensions": agreed }),
       ...(decision.isUnmasked ? { [unmaskedHeader]: "true" } : {}),
       ...decision.headers,
@@ -307,8 +307,7 @@ export class HeadReader {
 
   /** Returns the parsed head, null if more data is needed, or an HTTP error status. */
   take(chunk: Uint8Array): UpgradeHead | number | null {
-    const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
-    const text = this.#tail + bytes.toString("latin1");
+    const text = this.#tail + oneCharacterPerByte.decode(chunk);
     const found = text.indexOf(headEnd);
     const end = this.#length - this.#tail.length + found;
     this.#chunks.push(chunk);
@@ -320,8 +319,9 @@ export class HeadReader {
     if (found < 0) {
       return null;
     }
-    const all = Buffer.concat(this.#chunks);
-    return headOf(all.toString("utf8", 0, end), all.subarray(end + headEnd.length)) ?? 400;
+    const all = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
+    const rest = all.subarray(end + headEnd.length);
+    return headOf(textDecoder.decode(all.subarray(0, end)), rest) ?? 400;
   }
 }
 
@@ -333,18 +333,19 @@ function headOf(text: string, rest: Uint8Array): UpgradeHead | null {
   }
   const headers = new Map<string, string>();
   for (const line of lines) {
-    const [, name, value] = headerLine.exec(line) ?? [];
-    if (name === undefined || value === undefined) {
+    if (!headerLine.test(line)) {
       return null;
     }
-    const key = name.toLowerCase();
+    const colon = line.indexOf(":");
+    const key = line.slice(0, colon).toLowerCase();
+    const value = trim(line.slice(colon + 1), " \t");
     const before = headers.get(key);
     if (before !== undefined && key === "x-forwarded-for") {
       // The first line names the client. Later ones name proxies.
       continue;
     }
     const between = key === "cookie" ? "; " : ", ";
-    headers.set(key, (before === undefined ? "" : before + between) + trim(value, " \t"));
+    headers.set(key, before === undefined ? value : before + between + value);
   }
   return { method, path: targetOf(target).path, headers, rest };
 }

@@ -320,10 +320,9 @@ export class FrameReader {
  * A valid close body is empty, or a status code that peers may send followed by an optional reason.
  */
 function isValidCloseBody(body: Uint8Array): boolean {
-  const [high, low] = body;
-  if (high === undefined || low === undefined) {
+  if (body.length < 2) {
     return body.length === 0;
   }
-  const code = high * 256 + low;
+  const code = (body[0] ?? 0) * 256 + (body[1] ?? 0);
   return (code >= 1000 && code <= 1014 && !neverSent.has(code)) || (code >= 3000 && code < 5000);
 }
