@@ -25,46 +25,28 @@ export class TextCache {
    * the same text.
    */
   #last = 0;
-  #bytes: Uint8Array = new Uint8Array(0);
-  #view: DataView = new DataView(this.#bytes.buffer);
 
   at(bytes: Uint8Array, offset: number, byteLength: number): string {
-    // A DataView access at a floating-point offset is deoptimized every time.
+    // Floating-point offsets would slow down every access.
     const start = offset | 0;
     const length = byteLength | 0;
     if (length === 0 || length > longestKept) {
       return textAt(bytes, start, length);
     }
-    if (bytes !== this.#bytes) {
-      this.#bytes = bytes;
-      this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    }
-    if (this.#isAt(this.#last, start, length)) {
+    if (this.#isAt(this.#last, bytes, start, length)) {
       return this.#texts[this.#last] ?? "";
     }
-    const entry = this.#entryOf(start, length);
-    if (!this.#isAt(entry, start, length)) {
+    const entry = entryOf(bytes, start, length);
+    if (!this.#isAt(entry, bytes, start, length)) {
       this.#texts[entry] = textAt(bytes, start, length);
-      this.#keep(entry, start, length);
+      this.#keep(entry, bytes, start, length);
     }
     this.#last = entry;
     return this.#texts[entry] ?? "";
   }
 
-  #entryOf(start: number, length: number): number {
-    const view = this.#view;
-    const last = start + length - 4;
-    let hash = length ^ this.#lastWord(start, length);
-    for (let at = start; at < last; at += 4) {
-      hash = Math.imul(hash ^ view.getInt32(at), mixer);
-      hash ^= hash >>> 15;
-    }
-    return Math.imul(hash, mixer) >>> (32 - capacityBits);
-  }
-
-  #isAt(entry: number, start: number, length: number): boolean {
+  #isAt(entry: number, bytes: Uint8Array, start: number, length: number): boolean {
     const words = this.#words;
-    const view = this.#view;
     let word = entry * wordsPerEntry;
     if (words[word] !== length) {
       return false;
@@ -72,32 +54,52 @@ export class TextCache {
     const last = start + length - 4;
     for (let at = start; at < last; at += 4) {
       word++;
-      if (words[word] !== view.getInt32(at)) {
+      if (words[word] !== wordAt(bytes, at)) {
         return false;
       }
     }
-    return words[word + 1] === this.#lastWord(start, length);
+    return words[word + 1] === lastWord(bytes, start, length);
   }
 
-  #keep(entry: number, start: number, length: number): void {
+  #keep(entry: number, bytes: Uint8Array, start: number, length: number): void {
     const last = start + length - 4;
     let word = entry * wordsPerEntry;
     this.#words[word] = length;
     for (let at = start; at < last; at += 4) {
       word++;
-      this.#words[word] = this.#view.getInt32(at);
+      this.#words[word] = wordAt(bytes, at);
     }
-    this.#words[word + 1] = this.#lastWord(start, length);
+    this.#words[word + 1] = lastWord(bytes, start, length);
   }
+}
 
-  #lastWord(start: number, length: number): number {
-    if (length >= 4) {
-      return this.#view.getInt32(start + length - 4);
-    }
-    let word = 0;
-    for (let at = start; at < start + length; at++) {
-      word = (word << 8) | this.#view.getUint8(at);
-    }
-    return word;
+function entryOf(bytes: Uint8Array, start: number, length: number): number {
+  const last = start + length - 4;
+  let hash = length ^ lastWord(bytes, start, length);
+  for (let at = start; at < last; at += 4) {
+    hash = Math.imul(hash ^ wordAt(bytes, at), mixer);
+    hash ^= hash >>> 15;
   }
+  return Math.imul(hash, mixer) >>> (32 - capacityBits);
+}
+
+/** A DataView would have to be created for each new array. */
+function wordAt(bytes: Uint8Array, at: number): number {
+  return (
+    ((bytes[at] ?? 0) << 24) |
+    ((bytes[at + 1] ?? 0) << 16) |
+    ((bytes[at + 2] ?? 0) << 8) |
+    (bytes[at + 3] ?? 0)
+  );
+}
+
+function lastWord(bytes: Uint8Array, start: number, length: number): number {
+  if (length >= 4) {
+    return wordAt(bytes, start + length - 4);
+  }
+  let word = 0;
+  for (let at = start; at < start + length; at++) {
+    word = (word << 8) | (bytes[at] ?? 0);
+  }
+  return word;
 }

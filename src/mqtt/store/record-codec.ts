@@ -44,10 +44,9 @@ export const flag: Codec<boolean> = plain((stored) => typeof stored === "boolean
 export const count: Codec<number> = plain(
   (stored): stored is number => Number.isSafeInteger(stored) && Number(stored) >= 0,
 );
-/** The bytes are copied, so that keeping them does not keep the whole entry. */
 export const bytes: Codec<Uint8Array> = {
   write: (value) => value,
-  read: (input) => new Uint8Array(input.binary()),
+  read: (input) => input.binary(),
 };
 
 export function listOf<Value>(item: Codec<Value>): Codec<readonly Value[]> {

@@ -97,6 +97,9 @@ export class RecordInput {
     const bytes = this.#bytes;
     const start = this.#at;
     const length = this.#checked(this.#stringLength(this.#begin()));
+    if (length === 0) {
+      return "";
+    }
     const first = this.#take(length);
     let all = 0;
     for (let at = first; at < first + length; at++) {
@@ -110,10 +113,10 @@ export class RecordInput {
     return convert === undefined ? text : convert(text);
   }
 
-  /** Returns a view of the input. */
+  /** Returns a copy, so that keeping it does not keep the whole input. */
   binary(): Uint8Array {
     const first = this.#take(this.#checked(this.#binaryLength(this.#begin())));
-    return this.#bytes.subarray(first, this.#at);
+    return this.#bytes.slice(first, this.#at);
   }
 
   /** Returns the first byte of the next value. */
@@ -128,7 +131,8 @@ export class RecordInput {
     if (length > this.#bytes.length - first) {
       throw new RangeError("the record is truncated");
     }
-    this.#at = first + length;
+    // The conversion keeps the offset an integer for the compiler.
+    this.#at = (first + length) | 0;
     return first;
   }
 
