@@ -156,6 +156,7 @@ export class Cluster {
       timers: host.timers,
       isOwnListener: (address, port) => this.#isOwnListener(address, port),
       options: () => this.#options,
+      own: deps.serverInfo(),
       ownInfo: () => this.#info(),
       slotOptions: () => this.#slotOptions(),
       wantAccount: deps.wantAccount,

@@ -56,6 +56,8 @@ const requestIdBytes = 11;
 const maxPoolSize = 256;
 
 export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
+  /** The part of `ownInfo` that never changes, without the cost of building the rest. */
+  readonly own: Pick<LinkInfo, "serverId" | "serverName">;
   readonly random: Random;
   readonly timers: Timers;
   readonly dials: RouteDials;
@@ -178,12 +180,12 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     if (this.#isStopped) {
       return;
     }
-    const { dials, ownInfo, timers, importGroup } = this.#deps;
+    const { dials, own, timers, importGroup } = this.#deps;
     importGroup.update(
       [...this.#servers.values()].filter(sharesImports).map((server) => server.importToken),
     );
-    const own = ownInfo();
-    const { serverId, importToken } = own;
+    const { serverId } = own;
+    const importToken = importGroup.token;
     this.#missing = missingServers(this.#servers, own);
     const peers = writePeerList(this.#servers.values());
     const text = [importToken, ...peers].join();
@@ -348,7 +350,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   }
 
   #supersedes(route: RouteSession, other: RouteSession): boolean {
-    return supersedes(route, other, this.#deps.ownInfo());
+    return supersedes(route, other, this.#deps.own);
   }
 
   /**
@@ -502,13 +504,13 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
 
   /** Gossip announces a server that has just connected to a peer: it is dialled at once. */
   #learn(info: LinkInfo): void {
-    const { options, ownInfo, dials } = this.#deps;
+    const { options, own, dials } = this.#deps;
     const { serverId, serverName, routeAccount: account } = info;
     const server = this.#servers.get(serverId);
     const isRouted = account === "" ? server !== undefined : server?.ofAccount(account);
     const isOurs = account === "" || this.#dedicated.names.includes(account);
     const url = parseLinkUrl(info.ip, info.port);
-    if (serverId === ownInfo().serverId || isRouted || !isOurs || url === null || url.host === "") {
+    if (serverId === own.serverId || isRouted || !isOurs || url === null || url.host === "") {
       return;
     }
     if (isAmong(options().routes, info, url)) {
@@ -706,7 +708,7 @@ function poolIndexError(route: RouteSession, server: RoutedServer, info: LinkInf
  * which `added` asks for. Both servers must reach the same decision: if each closed a different
  * connection, both would be lost.
  */
-function supersedes(added: RouteSession, existing: RouteSession, own: LinkInfo): boolean {
+function supersedes(added: RouteSession, existing: RouteSession, own: MeshDeps["own"]): boolean {
   if (added.isDialled) {
     // The other server has not been sent an INFO on it, so it can be closed without any effect
     // there.
