@@ -6,7 +6,7 @@ import { collide } from "./overlap.ts";
 import { OverlapBudget } from "./overlap-budget.ts";
 import { type PatternNode as Node, reachesFurther } from "./pattern-node.ts";
 import { isValidSubscription } from "./subject.ts";
-import { anyTail, anyToken, tokensOf } from "./tokens.ts";
+import { anyTail, anyToken, tokenEnd, tokensOf } from "./tokens.ts";
 import { relate, relatesToItself } from "./trie-relation.ts";
 
 /** A stack of the branches that a search has yet to visit. */
@@ -89,17 +89,17 @@ export class PatternTrie<Value> {
    * treated as literal tokens.
    */
   match(subject: string): Value[] {
-    // Most subjects that match nothing differ in their first token, and need not be split.
+    return this.#coversFirstToken(subject) ? this.matchTokens(tokensOf(subject)) : [];
+  }
+
+  /** Most subjects that match nothing differ in their first token, and need not be split. */
+  #coversFirstToken(subject: string): boolean {
     const { any, tails, literals } = this.#root;
-    const end = subject.indexOf(".");
-    if (
-      any === null &&
-      tails === null &&
-      !literals?.has(end < 0 ? subject : subject.slice(0, end))
-    ) {
-      return [];
-    }
-    return this.matchTokens(tokensOf(subject));
+    return (
+      any !== null ||
+      tails !== null ||
+      (literals?.has(subject.slice(0, tokenEnd(subject, 0))) ?? false)
+    );
   }
 
   matchTokens(tokens: readonly string[]): Value[] {
@@ -124,7 +124,9 @@ export class PatternTrie<Value> {
 
   /** Returns the values whose pattern matches every subject that `pattern` matches. */
   covering(pattern: string): Value[] {
-    return isValidSubscription(pattern) ? search(this.#root, tokensOf(pattern), "pattern") : [];
+    return this.#coversFirstToken(pattern) && isValidSubscription(pattern)
+      ? search(this.#root, tokensOf(pattern), "pattern")
+      : [];
   }
 
   /**
@@ -133,6 +135,10 @@ export class PatternTrie<Value> {
    */
   colliding(pattern: string, work?: OverlapBudget): Value[] {
     const found: Value[] = [];
+    if (pattern[0] !== anyToken && pattern[0] !== anyTail && !this.#coversFirstToken(pattern)) {
+      work?.spend(1);
+      return found;
+    }
     const tokens = tokensOf(pattern);
     let level = isValidSubscription(pattern) ? [this.#root] : [];
     for (let depth = 0; level.length > 0; depth++) {

@@ -2,9 +2,9 @@
 // destination with mapping functions. Weighted mappings are handled by the caller.
 
 import { unreachable } from "../base/assert.ts";
-import { fnvOfBytes } from "../base/fnv.ts";
+import { fnvOfBytes, fnvOfCodeUnits } from "../base/fnv.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { textAt, utf8Bytes } from "../base/text.ts";
+import { isAscii, textAt, utf8Bytes } from "../base/text.ts";
 import {
   type CutName,
   looksLikeFunction,
@@ -57,7 +57,7 @@ export class SubjectTransform {
     this.#sourceTokens = tokensOf(source);
     this.#wildcardPositions = wildcardPositionsOf(this.#sourceTokens);
     this.#isOpen = destination === anyTail || destination.endsWith(`.${anyTail}`);
-    this.#steps = this.#isOpen ? steps.slice(0, -1) : steps;
+    this.#steps = withJoinedLiterals(this.#isOpen ? steps.slice(0, -1) : steps);
     this.#random = random;
     const isConstant = !this.#isOpen && steps.every(({ kind }) => kind === "literal");
     this.#constant = isConstant ? this.#rewrite([]) : null;
@@ -173,13 +173,8 @@ export class SubjectTransform {
         return step.text;
       case "wildcard":
         return this.#wildcard(step.wildcard, tokens);
-      case "partition": {
-        const key =
-          step.wildcards.length === 0
-            ? tokens.join(".")
-            : step.wildcards.map((wildcard) => this.#wildcard(wildcard, tokens)).join("");
-        return String(partitionOf(key, step.buckets));
-      }
+      case "partition":
+        return String(partitionOf(this.#partitionKey(step.wildcards, tokens), step.buckets));
       case "cut":
         return cut(this.#wildcard(step.wildcard, tokens), step.name, step.size);
       case "split":
@@ -191,12 +186,34 @@ export class SubjectTransform {
     }
   }
 
+  #partitionKey(wildcards: readonly number[], tokens: readonly string[]): string {
+    let key = wildcards.length === 0 ? tokens.join(".") : "";
+    for (const wildcard of wildcards) {
+      key += this.#wildcard(wildcard, tokens);
+    }
+    return key;
+  }
+
   /**
    * An index below 1 selects the subject's first token, which existing configurations may rely on.
    */
   #wildcard(wildcard: number, tokens: readonly string[]): string {
     return tokens[this.#wildcardPositions[wildcard - 1] ?? 0] ?? "";
   }
+}
+
+/** Makes one step of each run of literal tokens. */
+function withJoinedLiterals(steps: readonly MappingFunction[]): readonly MappingFunction[] {
+  const joined: MappingFunction[] = [];
+  for (const step of steps) {
+    const last = joined.at(-1);
+    if (step.kind === "literal" && last?.kind === "literal") {
+      joined[joined.length - 1] = { kind: "literal", text: `${last.text}.${step.text}` };
+    } else {
+      joined.push(step);
+    }
+  }
+  return joined;
 }
 
 /** Turns a pattern into its identity destination: `foo.*.*` becomes `foo.$1.$2`. */
@@ -232,8 +249,9 @@ export function partitionOf(key: string, buckets: number): number {
   if (buckets === 0) {
     return 0;
   }
-  const bytes = utf8Bytes(key);
-  return (fnvOfBytes(bytes, 0, bytes.length) >>> 0) % (buckets >>> 0);
+  const bytes = isAscii(key) ? null : utf8Bytes(key);
+  const hash = bytes === null ? fnvOfCodeUnits(key) : fnvOfBytes(bytes, 0, bytes.length) >>> 0;
+  return hash % (buckets >>> 0);
 }
 
 function shapeOf(subject: string): SubjectShape | null {
