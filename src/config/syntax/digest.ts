@@ -30,16 +30,16 @@ export function* digestOf(entries: ConfigEntries, crypto: Pick<Crypto, "sha256">
   const json = new JsonBytes();
   yield* writeMap(entries, json);
   json.raw("\n");
-  yield;
   const hash = crypto.sha256(json.bytes());
   return `sha256:${[...hash].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 }
 
-function* write(node: ConfigNode, json: JsonBytes): Gradual<void> {
+/** Writes a scalar at once. For an array or a map, it returns the steps that write it. */
+function write(node: ConfigNode, json: JsonBytes): Gradual<void> | null {
   const { content } = node;
   if (node.isText) {
     json.text(takeText(node) ?? "");
-    return;
+    return null;
   }
   switch (content.kind) {
     case "string":
@@ -53,15 +53,13 @@ function* write(node: ConfigNode, json: JsonBytes): Gradual<void> {
       writeFloat(content.value, content.written, json);
       break;
     case "array":
-      yield* writeItems(content.items, json);
-      break;
+      return writeItems(content.items, json);
     case "map":
-      yield* writeMap(content.entries, json);
-      yield;
-      break;
+      return writeMap(content.entries, json);
     default:
       json.raw(String(content.value));
   }
+  return null;
 }
 
 /** nats-server treats an integer with an exponent as a string. */
@@ -77,7 +75,10 @@ function* writeItems(items: readonly ConfigNode[], json: JsonBytes): Gradual<voi
   let separator = "[";
   for (const item of items) {
     json.raw(separator);
-    yield* write(item, json);
+    const steps = write(item, json);
+    if (steps !== null) {
+      yield* steps;
+    }
     separator = ",";
   }
   json.raw(items.length === 0 ? "[]" : "]");
@@ -90,10 +91,14 @@ function* writeMap(entries: ConfigEntries, json: JsonBytes): Gradual<void> {
     json.raw(separator);
     json.text(node.key);
     json.raw(":");
-    yield* write(node, json);
+    const steps = write(node, json);
+    if (steps !== null) {
+      yield* steps;
+    }
     separator = ",";
   }
   json.raw(entries.length === 0 ? "{}" : "}");
+  yield;
 }
 
 /** Skips the sort if the keys are already in order, which is common. */
