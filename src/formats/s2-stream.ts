@@ -1,7 +1,7 @@
 // Implements the S2 and Snappy stream format: an identifier followed by checksummed chunks. The
 // reader and writer work incrementally and perform no I/O.
 
-import { concatBytes, copyBytes, utf8Text } from "../base/bytes.ts";
+import { type CopyBytes, concatBytes, copyBytes, utf8Text } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
 import type { ChunkKind, S2Codec } from "../ports/compression.ts";
 
@@ -39,20 +39,22 @@ const nothing: Uint8Array = new Uint8Array(0);
 export class S2StreamWriter {
   readonly #emit: (bytes: Uint8Array) => void;
   readonly #s2: S2Codec;
+  readonly #copy: CopyBytes;
   readonly #block: Uint8Array = new Uint8Array(writtenBlock);
   #filled = 0;
   #hasBegun = false;
 
   /** The bytes passed to `emit` are valid only during the call. */
-  constructor(emit: (bytes: Uint8Array) => void, s2: S2Codec) {
+  constructor(emit: (bytes: Uint8Array) => void, s2: S2Codec, copy: CopyBytes = copyBytes) {
     this.#emit = emit;
     this.#s2 = s2;
+    this.#copy = copy;
   }
 
   write(bytes: Uint8Array, start = 0, end: number = bytes.length): void {
     for (let at = start; at < end;) {
       const count = Math.min(end - at, writtenBlock - this.#filled);
-      copyBytes(bytes, at, at + count, this.#block, this.#filled);
+      this.#copy(bytes, at, at + count, this.#block, this.#filled);
       this.#filled += count;
       at += count;
       if (this.#filled === writtenBlock) {

@@ -68,6 +68,7 @@ interface EngineDeps
   readonly turnEnd: TurnEnd;
   readonly hashOf: (name: string) => string;
   readonly s2: ApiContext["s2"];
+  readonly copyBytes?: NonNullable<ApiContext["copyBytes"]>;
   readonly natsHashOf: NatsHashOf;
   readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
   /**

@@ -4,6 +4,7 @@
 // No method here throws on bad client input. Every `onDone` is called once, at once or later, when
 // the change is durable. A rejected request changes nothing.
 
+import type { CopyBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
@@ -74,6 +75,8 @@ export interface ApiContext {
   readonly watch: ApiWatch;
   /** Encodes and decodes backups. */
   readonly s2: S2Codec;
+  /** The fastest byte copy that the runtime offers. */
+  readonly copyBytes?: CopyBytes;
   /** Returns a short hash of the name, in letters and digits. */
   hashOf(name: string): string;
   /**

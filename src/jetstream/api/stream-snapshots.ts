@@ -134,7 +134,7 @@ function pauseRetention({ account }: ApiCall, { access }: ApiStream, subject: st
 
 function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotKind.zero): void {
   const { context, account } = call;
-  const { log, clock, timers, s2 } = context;
+  const { log, clock, timers, s2, copyBytes } = context;
   const { name, config, store } = stream.access;
   const where = `'${account.name} > ${name}'`;
   const increment = incrementOf(call, stream);
@@ -147,7 +147,8 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotK
   }
   const began = clock.wallNanos();
   const state = stateJson(stream);
-  const writer = new BackupWriter(stream, state, !wanted.no_consumers, began, s2, increment);
+  const hasConsumers = !wanted.no_consumers;
+  const writer = new BackupWriter(stream, state, hasConsumers, began, s2, increment, copyBytes);
   const extension = omitEmpty(increment !== null);
   const reply = { config: streamConfigJson(config), state, [snapshotExtensionField]: extension };
   if (isAnnounced) {

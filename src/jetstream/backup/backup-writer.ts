@@ -1,7 +1,7 @@
 // Produces a stream's backup on demand, compressed with S2: the state, the consumers, the messages
 // and an end entry. An incremental backup has only the newer messages, and ends with a trailer.
 
-import { ByteQueue } from "../../base/byte-queue.ts";
+import type { CopyBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import {
@@ -19,7 +19,7 @@ import { archiveEntryNames } from "../../protocol/snapshot-extension.ts";
 import { unreadableNow } from "../api-error.ts";
 import { withStreamReplicas } from "../consumer/config/consumer-defaults.ts";
 import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
-import { readNext } from "../store/message-reads.ts";
+import { readMessage, readNext } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -53,7 +53,10 @@ export class BackupWriter {
   /** Set once the end entry is written. */
   #trailerEntries: Iterator<readonly [string, Uint8Array]> | null = null;
   readonly #nowNanos: bigint;
-  readonly #ready: ByteQueue = new ByteQueue();
+  /** The compressed output. One buffer serves all chunks, so that they need no fresh pages. */
+  readonly #ready: VarintWriter = new VarintWriter();
+  /** The bytes at the start of `#ready` that `take` has returned. */
+  #takenBytes = 0;
   readonly #out: S2StreamWriter;
   readonly #head: VarintWriter = new VarintWriter();
   readonly #view: MessageView = new MessageView("ahead");
@@ -77,8 +80,9 @@ export class BackupWriter {
     nowNanos: bigint,
     s2: S2Codec,
     increment: IncrementRequest | null = null,
+    copy?: CopyBytes,
   ) {
-    this.#out = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()), s2);
+    this.#out = new S2StreamWriter((bytes) => this.#addReady(bytes), s2, copy);
     this.#stream = stream;
     this.#nowNanos = nowNanos;
     this.#store = stream.access.store;
@@ -104,7 +108,7 @@ export class BackupWriter {
    * UnreadableError or BackupError.
    */
   prepare(length: number): boolean {
-    for (let left = maxPreparedRecords; this.#ready.length < length && !this.#hasEnded; left--) {
+    for (let left = maxPreparedRecords; this.#lacks(length); left--) {
       if (left === 0) {
         return false;
       }
@@ -120,13 +124,16 @@ export class BackupWriter {
 
   /**
    * Returns the next `length` bytes, producing them as needed. Fewer bytes mean the end of the
-   * backup. Throws UnreadableError, and may then be called again.
+   * backup. They are valid until the next call of `prepare` or `take`. Throws UnreadableError, and
+   * may then be called again.
    */
   take(length: number): Uint8Array {
-    while (this.#ready.length < length && !this.#hasEnded) {
+    while (this.#lacks(length)) {
       this.#makeMore();
     }
-    return this.#ready.take(Math.min(length, this.#ready.length));
+    const taken = this.#ready.bytes.subarray(this.#takenBytes, this.#takenBytes + length);
+    this.#takenBytes += taken.length;
+    return taken;
   }
 
   /** Call it directly after `take` has thrown; see `MessageStore.whenReadable`. */
@@ -134,9 +141,25 @@ export class BackupWriter {
     return this.#trailer?.whenDurable(onReadable) ?? this.#store.whenReadable(onReadable);
   }
 
+  #lacks(length: number): boolean {
+    return this.#ready.length - this.#takenBytes < length && !this.#hasEnded;
+  }
+
+  #addReady(bytes: Uint8Array): void {
+    const ready = this.#ready;
+    if (this.#takenBytes > 0) {
+      const rest = ready.bytes.subarray(this.#takenBytes);
+      this.#takenBytes = 0;
+      ready.clear();
+      ready.append(rest);
+    }
+    ready.append(bytes);
+  }
+
   #makeMore(): void {
     this.#trailer?.readAnchor();
-    const consumer = this.#consumerSteps === null ? this.#consumers.shift() : undefined;
+    const beginsConsumer = this.#consumerSteps === null && this.#consumers.length > 0;
+    const consumer = beginsConsumer ? this.#consumers.shift() : undefined;
     const steps = consumer === undefined ? this.#consumerSteps : this.#writeConsumer(consumer);
     if (steps !== null) {
       this.#consumerSteps = steps.next().done === true ? null : steps;
@@ -243,7 +266,12 @@ export class BackupWriter {
   #writeMessage(): boolean {
     const view = this.#view;
     const upTo = this.#rounds.lastSequence;
-    const result = readNext(this.#store, SubjectFilter.all, this.#next, view, upTo);
+    // A message that directly follows the previous one needs no search.
+    const direct = this.#next > upTo ? "absent" : readMessage(this.#store, this.#next, view);
+    const result =
+      direct === "absent"
+        ? readNext(this.#store, SubjectFilter.all, this.#next, view, upTo)
+        : direct;
     if (result === "unavailable") {
       throw new UnreadableError(unreadableNow);
     }

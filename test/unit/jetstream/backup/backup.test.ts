@@ -196,6 +196,14 @@ describe("a backup", () => {
     expect(tagged).toBeGreaterThan(5);
   });
 
+  test.each([7, 4096, 20_000])("has the same bytes when taken in chunks of %d bytes", (step) => {
+    const store = emptyStore();
+    fill(store, 3000);
+    const whole = written(streamOf(store), 2 ** 30);
+    expect(whole.length).toBeGreaterThan(2 * step);
+    expect(written(streamOf(store), step)).toEqual(whole);
+  });
+
   test("encodes a consumer with many pending messages in short steps", () => {
     const pending = Array.from({ length: 6 * 4096 }, (_, at) => ({
       sequence: at + 13,
