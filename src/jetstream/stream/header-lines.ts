@@ -17,12 +17,13 @@ export function copyLinesBut(
   to: Uint8Array,
   at: number,
 ): number {
-  let written = at;
-  for (let line = start; line < end;) {
-    const next = Math.min(end, lineStop(bytes, line, end) + lineEndLength);
+  let written = at | 0;
+  for (let line = start | 0; line < end;) {
+    const next = Math.min(end, lineStop(bytes, line, end) + lineEndLength) | 0;
     if (!startsWithAny(omitted, bytes, line, next)) {
-      for (let from = line; from < next; from++) {
-        to[written++] = bytes[from] ?? 0;
+      for (let from = line; from < next; from = (from + 1) | 0) {
+        to[written] = bytes[from] ?? 0;
+        written = (written + 1) | 0;
       }
     }
     line = next;

@@ -148,7 +148,7 @@ export class Admission {
 
   #headerRule(draft: MessageDraft, view: StreamView): Admitted {
     const { config } = this.#stream;
-    if (draft.headers.count === 0 || draft.headers.hasOnly(natsHeader.messageId)) {
+    if (draft.headers.isEmpty || draft.headers.hasOnly(natsHeader.messageId)) {
       return this.#duplicateRule(draft, view);
     }
     // Duplicates are checked before expected sequences, so that a retried publish is reported as a
@@ -259,7 +259,7 @@ function isDeletedBySender(draft: MessageDraft): boolean {
  * finds by a tag.
  */
 function storageHeaderRule(draft: MessageDraft, config: StreamConfig): Admitted {
-  if (draft.headers.count === 0) {
+  if (draft.headers.isEmpty) {
     return draft.total;
   }
   if (draft.hasId) {

@@ -1,8 +1,9 @@
 // Locates the values of the headers that the server recognizes, in one pass over a header block.
 // Keys are case-sensitive, and the first occurrence of a key wins. Callers interpret the values.
 
+import { assert } from "../../../base/assert.ts";
 import type { Brand } from "../../../base/brand.ts";
-import { textAt, utf8Bytes } from "../../../base/text.ts";
+import { isTextAt, textAt, utf8Bytes } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { messageTag } from "../../store/message-store.ts";
 
@@ -63,32 +64,38 @@ const lineFeed = 0x0a;
 const colon = 0x3a;
 const space = 0x20;
 const noBytes: Uint8Array = new Uint8Array(0);
+const noBounds: Int32Array = new Int32Array(0);
 const absent = -1;
 const maxSafeDigits = 15;
 
 const keysByLength: readonly (readonly KnownKey[])[] = knownKeys();
 
+/** Longer values are not kept in `lastTexts`. */
+const maxKeptTextLength = 128;
+/** The last decoded value of each header. Publishers often repeat a value. */
+const lastTexts: string[] = natsHeaderNames.map(() => "");
+
+assert(natsHeaderNames.length <= 32, "the recognized headers do not fit into one bit set");
+
 export class NatsHeaders {
   #bytes: Uint8Array = noBytes;
-  readonly #starts: Int32Array = new Int32Array(natsHeaderNames.length).fill(absent);
-  readonly #ends: Int32Array = new Int32Array(natsHeaderNames.length);
-  #found = 0;
+  /** The start and the end of each value. It is allocated when the first one is found. */
+  #bounds: Int32Array = noBounds;
+  /** One bit for each header that is present. */
+  #present = 0;
 
-  /** The number of recognized headers that are present. */
-  get count(): number {
-    return this.#found;
+  /** Whether no recognized header is present. */
+  get isEmpty(): boolean {
+    return this.#present === 0;
   }
 
   /** Whether this is the only recognized header that is present. */
   hasOnly(header: NatsHeader): boolean {
-    return this.#found === 1 && this.has(header);
+    return this.#present === 1 << header;
   }
 
   clear(): void {
-    if (this.#found > 0) {
-      this.#starts.fill(absent);
-      this.#found = 0;
-    }
+    this.#present = 0;
   }
 
   /**
@@ -96,44 +103,42 @@ export class NatsHeaders {
    * line.
    */
   read(bytes: Uint8Array, start: number, length: number): void {
-    this.clear();
+    this.#present = 0;
     this.#bytes = bytes;
-    const end = start + length;
-    let at = lineStop(bytes, start, end) + 2;
+    const end = (start + length) | 0;
+    let at = (lineStop(bytes, start, end) + 2) | 0;
     while (at < end) {
-      const stop = lineStop(bytes, at, end);
+      const stop = lineStop(bytes, at, end) | 0;
       this.#readLine(bytes, at, stop);
-      at = stop + 2;
+      at = (stop + 2) | 0;
     }
   }
 
   has(header: NatsHeader): boolean {
-    return (this.#starts[header] ?? absent) !== absent;
+    return (this.#present & (1 << header)) !== 0;
   }
 
   /** Whether the header is present and not empty. */
   hasValue(header: NatsHeader): boolean {
-    const start = this.#starts[header] ?? absent;
-    return start !== absent && (this.#ends[header] ?? 0) > start;
+    return this.has(header) && this.#endOf(header) > this.#startOf(header);
   }
 
   /** Returns the value, or "" if the header is absent. */
   text(header: NatsHeader): string {
-    const start = this.#starts[header] ?? absent;
-    return start === absent ? "" : textAt(this.#bytes, start, (this.#ends[header] ?? 0) - start);
+    return this.has(header) ? this.#decode(header) : "";
   }
 
   /** Points `into` at the value, which is empty if the header is absent. */
   locate(header: NatsHeader, into: TextBytes): void {
-    const start = this.#starts[header] ?? absent;
-    const length = start === absent ? 0 : (this.#ends[header] ?? 0) - start;
-    into.point(this.#bytes, Math.max(start, 0), length);
+    const start = this.has(header) ? this.#startOf(header) : 0;
+    into.point(this.#bytes, start, this.has(header) ? this.#endOf(header) - start : 0);
   }
 
   /** Returns a view of the value, or null if the header is absent. */
   value(header: NatsHeader): Uint8Array | null {
-    const start = this.#starts[header] ?? absent;
-    return start === absent ? null : this.#bytes.subarray(start, this.#ends[header]);
+    return this.has(header)
+      ? this.#bytes.subarray(this.#startOf(header), this.#endOf(header))
+      : null;
   }
 
   /**
@@ -141,30 +146,51 @@ export class NatsHeaders {
    * or absent.
    */
   number(header: NatsHeader): number | null {
-    const start = this.#starts[header] ?? absent;
-    const end = this.#ends[header] ?? 0;
-    if (start === absent || start === end) {
-      return null;
-    }
-    return digitsIn(this.#bytes, start, end);
+    return this.hasValue(header)
+      ? digitsIn(this.#bytes, this.#startOf(header), this.#endOf(header))
+      : null;
   }
 
-  #readLine(bytes: Uint8Array, start: number, stop: number): void {
+  #startOf(header: NatsHeader): number {
+    return this.#bounds[header << 1] ?? 0;
+  }
+
+  #endOf(header: NatsHeader): number {
+    return this.#bounds[(header << 1) | 1] ?? 0;
+  }
+
+  #decode(header: NatsHeader): string {
+    const start = this.#startOf(header);
+    const length = this.#endOf(header) - start;
+    const last = lastTexts[header] ?? "";
+    if (last.length === length && isTextAt(last, this.#bytes, start, length)) {
+      return last;
+    }
+    const text = textAt(this.#bytes, start, length);
+    lastTexts[header] = length <= maxKeptTextLength ? text : "";
+    return text;
+  }
+
+  #readLine(bytes: Uint8Array, lineStart: number, lineEnd: number): void {
+    const start = lineStart | 0;
+    const stop = lineEnd | 0;
     let at = start;
     while (at < stop && bytes[at] !== colon) {
-      at++;
+      at = (at + 1) | 0;
     }
-    const header = at < stop ? headerOf(bytes, start, at - start) : absent;
-    if (header === absent || this.#starts[header] !== absent) {
+    const header = at < stop ? headerOf(bytes, start, (at - start) | 0) : absent;
+    if (header === absent || (this.#present & (1 << header)) !== 0) {
       return;
     }
-    at++;
-    while (at < stop && bytes[at] === space) {
-      at++;
+    do {
+      at = (at + 1) | 0;
+    } while (at < stop && bytes[at] === space);
+    if (this.#bounds === noBounds) {
+      this.#bounds = new Int32Array(2 * natsHeaderNames.length);
     }
-    this.#starts[header] = at;
-    this.#ends[header] = stop;
-    this.#found++;
+    this.#bounds[header << 1] = at;
+    this.#bounds[(header << 1) | 1] = stop;
+    this.#present |= 1 << header;
   }
 }
 
@@ -197,19 +223,25 @@ function headerOf(bytes: Uint8Array, start: number, length: number): number {
   return absent;
 }
 
+/** Most keys share a prefix, so the comparison begins at the end. */
 function isAt(bytes: Uint8Array, start: number, wanted: Uint8Array): boolean {
-  for (let at = 0; at < wanted.length; at++) {
-    if (bytes[start + at] !== wanted[at]) {
-      return false;
-    }
+  let at = (wanted.length - 1) | 0;
+  while (at >= 0 && bytes[(start + at) | 0] === wanted[at]) {
+    at = (at - 1) | 0;
   }
-  return true;
+  return at < 0;
 }
 
 /** Returns the offset at which the line ends, excluding its CRLF. */
-export function lineStop(bytes: Uint8Array, start: number, end: number): number {
-  for (let at = start; at < end; at++) {
-    if (bytes[at] === carriageReturn && bytes[at + 1] === lineFeed && at + 1 < end) {
+export function lineStop(bytes: Uint8Array, start: number, blockEnd: number): number {
+  const end = blockEnd | 0;
+  // A CRLF has two bytes, so it is enough to test every other one.
+  for (let at = (start + 1) | 0; at < end; at = (at + 2) | 0) {
+    const byte = bytes[at];
+    if (byte === lineFeed && bytes[at - 1] === carriageReturn) {
+      return at - 1;
+    }
+    if (byte === carriageReturn && at + 1 < end && bytes[at + 1] === lineFeed) {
       return at;
     }
   }

@@ -36,6 +36,7 @@ import { expiryOf } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
 import { type AckQueue, reportsOutageAsError } from "./publish-ack.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
+import { requestedRollup } from "./rules/headers.ts";
 import { WaitingPublishes } from "./waiting-publishes.ts";
 
 /** The parts of the stream that the publish path uses. */
@@ -171,7 +172,7 @@ export class Publishing implements Backlog {
 
   /** Notes the sender of a rollup of all messages, while its connection is known. */
   identifyRollup(message: PassingMessage, draft: MessageDraft): void {
-    if (draft.headers.text(natsHeader.rollup).toLowerCase() === "all") {
+    if (requestedRollup(draft.headers) === "all") {
       draft.rollupSender = this.#stream.events.senderOf?.(message) ?? null;
     }
   }

@@ -107,12 +107,18 @@ export function mayRollUp(config: StreamConfig): boolean {
   return config.allowRollup && !config.denyPurge;
 }
 
+/** Returns the value of Nats-Rollup in lower case, or "" if there is none. */
+export function requestedRollup(headers: NatsHeaders): string {
+  const text = headers.text(natsHeader.rollup);
+  return text === "" || text === "sub" ? text : text.toLowerCase();
+}
+
 /**
  * Sets the draft's rollup. If rollups are not allowed, one from the server or an origin is ignored
  * instead of rejected.
  */
 export function rollupRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
-  const requested = draft.headers.text(natsHeader.rollup).toLowerCase();
+  const requested = requestedRollup(draft.headers);
   if (requested === "") {
     return null;
   }

@@ -173,7 +173,7 @@ function spaceFreeingOf(draft: MessageDraft, config: StreamConfig): SpaceFreeing
 function isRemoval(draft: MessageDraft, config: StreamConfig): boolean {
   const { headers } = draft;
   return (
-    headers.count > 0 &&
+    !headers.isEmpty &&
     draft.sizeOf(0) <= maxMarkerBytes &&
     (headers.has(natsHeader.keyValueOperation) ||
       headers.has(natsHeader.markerReason) ||
@@ -199,7 +199,7 @@ export const maxOverdraftBytes: number = 64 * 1024 * 1024;
  * limits.
  */
 function overdraftOf({ headers }: MessageDraft, config: StreamConfig): number {
-  return headers.count > 0 && config.name === mqttLogStream
+  return !headers.isEmpty && config.name === mqttLogStream
     ? Math.min(Math.max(headers.number(natsHeader.mqttOverdraft) ?? 0, 0), maxOverdraftBytes)
     : 0;
 }

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import {
+  lineStop,
   NatsHeaders,
   natsHeader,
   natsHeaderNames,
@@ -25,13 +26,13 @@ test("every header the server knows is found by its name", () => {
       [name, `value of ${name}`],
     ]);
     headers.read(block, 0, block.length);
-    expect([headers.count, headers.text(header)]).toEqual([1, `value of ${name}`]);
+    expect([headers.hasOnly(header), headers.text(header)]).toEqual([true, `value of ${name}`]);
   }
 });
 
 test("names are case-sensitive, the first occurrence wins, and spaces before a value are ignored", () => {
   const headers = read("NATS/1.0\r\nnats-ttl: 1\r\nNats-TTL:   2 \r\nNats-TTL: 3\r\n\r\n");
-  expect([headers.count, headers.text(natsHeader.ttl)]).toEqual([1, "2 "]);
+  expect([headers.hasOnly(natsHeader.ttl), headers.text(natsHeader.ttl)]).toEqual([true, "2 "]);
   expect(headers.text(natsHeader.messageId)).toBe("");
 });
 
@@ -62,7 +63,37 @@ test("an empty value is distinguished from a missing header", () => {
 test("header blocks truncated at any point are parsed without throwing", () => {
   const whole = "NATS/1.0 503 Busy\r\nNats-Rollup: sub\r\nNats-Msg-Id: a:b\r\n\r\n";
   for (let length = 0; length <= whole.length; length++) {
-    expect(read(whole.slice(0, length)).count).toBeLessThan(3);
+    expect(read(whole.slice(0, length)).has(natsHeader.rollup)).toBe(length > whole.indexOf(":"));
   }
   expect(read(whole).text(natsHeader.messageId)).toBe("a:b");
+});
+
+test("a line ends at its first CRLF, whatever single CRs and LFs surround it", () => {
+  for (let pattern = 0; pattern < 3 ** 6; pattern++) {
+    const text = [...pattern.toString(3).padStart(6, "0")]
+      .map((digit) => "x\r\n"[Number(digit)])
+      .join("");
+    const bytes = encoder.encode(`\r${text}\n`);
+    const at = text.indexOf("\r\n");
+    expect(lineStop(bytes, 1, 7)).toBe(at < 0 ? 7 : at + 1);
+  }
+});
+
+test("a value is not confused with the previous one of the same header", () => {
+  const values = [
+    "ab",
+    "ab",
+    "ac",
+    "a",
+    "é",
+    "é",
+    "éa",
+    "abc",
+    "",
+    "x".repeat(200),
+    "y".repeat(200),
+  ];
+  const textOf = (value: string): string =>
+    read(`NATS/1.0\r\nNats-Msg-Id: ${value}\r\n\r\n`).text(natsHeader.messageId);
+  expect(values.map(textOf)).toEqual(values);
 });
