@@ -3,6 +3,7 @@
 // validated before it was committed. Changes that the stream already has are skipped.
 
 import { assert, unreachable } from "../../base/assert.ts";
+import { hasWildcardBytes } from "../../subjects/subject.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { localBytesOf } from "../store/store-tier.ts";
 import type { FilterGroups } from "./filter-groups.ts";
@@ -112,7 +113,7 @@ export class Apply {
       this.#skipTo(draft.sequence + 1);
     } else {
       this.#storeGroups(draft);
-      this.#rollUp(draft);
+      this.#rollUp(draft, isNew);
       if (isNew) {
         removal.schedules?.stored(draft);
       }
@@ -205,10 +206,10 @@ export class Apply {
   }
 
   /** Removes the messages that a rollup replaces, as part of the entry that stores it. */
-  #rollUp(draft: MessageDraft): void {
+  #rollUp(draft: MessageDraft, isNew: boolean): void {
     const { rollup, sequence, purgesSchedule } = draft;
     const { removal } = this.#deps;
-    if (rollup !== "") {
+    if (rollup !== "" && !(isNew && rollup === "sub" && this.#isAlone(draft))) {
       assert(this.#hasReached(draft.endSequence), "a rollup removes messages before it is stored");
       removal.rollUp(rollup === "sub" ? draft.subject : "", sequence);
     }
@@ -219,6 +220,11 @@ export class Apply {
       );
       removal.rollUp(purgesSchedule, sequence + 1);
     }
+  }
+
+  /** Whether a message that was just stored is the only one that its subject selects. */
+  #isAlone({ subjectBytes }: MessageDraft): boolean {
+    return this.#store.index.messagesOf(subjectBytes) === 1 && !hasWildcardBytes(subjectBytes);
   }
 
   /** A failed store counts too, because it ignores all changes and acknowledges none. */

@@ -4,11 +4,17 @@
 import { parseGoTime } from "../../../formats/go-time.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
+import { copyLinesBut } from "../header-lines.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import { isStagedView } from "../publish/staged-view.ts";
 import type { StreamView } from "../stream-view.ts";
 import { isSpec, readSchedule } from "./schedule-rules.ts";
 import type { ScheduleSpec } from "./schedule-spec.ts";
+
+/** Header lines that begin like this belong to the schedule, and are not copied to its messages. */
+const ownLines = ["Nats-Schedule", "Nats-Expected-", "Nats-Msg-Id:", "Nats-TTL:", "Nats-Rollup:"];
+/** All streams share it, because it is only used within a call. */
+const shortBlock: Uint8Array = new Uint8Array(512);
 
 export interface StoredSchedule {
   readonly sequence: number;
@@ -68,7 +74,7 @@ export class ScheduleReader {
 
   /**
    * Returns the last message that `view` has on the schedule's source subject, or else the
-   * schedule's own.
+   * schedule's own, without the header lines that belong to a schedule.
    */
   content(
     { sequence, source }: StoredSchedule,
@@ -77,7 +83,11 @@ export class ScheduleReader {
     const sourced = source === "" ? 0 : view.lastSequenceOf(source);
     const staged = sourced > 0 && isStagedView(view) ? view.stagedAt(sourced) : null;
     if (staged !== null) {
-      return { headers: staged.headerBlock.slice(), body: staged.body.slice() };
+      const { headerBytes, headerStart, headerLength, bodyBytes, bodyStart, bodyLength } = staged;
+      return {
+        headers: withoutOwnLines(headerBytes, headerStart, headerLength),
+        body: bodyBytes.slice(bodyStart, bodyStart + bodyLength),
+      };
     }
     if (!this.#store.read(sourced || sequence, this.#view)) {
       return null;
@@ -85,7 +95,7 @@ export class ScheduleReader {
     // Slicing the block directly saves a view of each part.
     const { bytes, headerStart, headerLength, bodyStart, bodyLength } = this.#view;
     return {
-      headers: bytes.slice(headerStart, headerStart + headerLength),
+      headers: withoutOwnLines(bytes, headerStart, headerLength),
       body: bytes.slice(bodyStart, bodyStart + bodyLength),
     };
   }
@@ -99,4 +109,9 @@ export class ScheduleReader {
     this.#headers.read(view.bytes, view.headerStart, view.headerLength);
     return this.#headers;
   }
+}
+
+function withoutOwnLines(bytes: Uint8Array, start: number, length: number): Uint8Array {
+  const kept = length <= shortBlock.length ? shortBlock : new Uint8Array(length);
+  return kept.slice(0, copyLinesBut(ownLines, bytes, start, start + length, kept, 0));
 }

@@ -107,11 +107,9 @@ function creationRefusal(
   if (!isSpec(reading)) {
     return reading;
   }
-  const now = clock.wallNanos();
-  const refusal =
-    nextFiring(reading, now, now) === null
-      ? apiErrors.messageSchedulesPatternInvalid
-      : optionsRefusal(draft, config);
+  const refusal = willFire(reading, clock)
+    ? optionsRefusal(draft, config)
+    : apiErrors.messageSchedulesPatternInvalid;
   if (refusal === null) {
     draft.tags |= messageTag.schedule;
     if (!draft.headers.hasValue(natsHeader.rollup)) {
@@ -119,6 +117,15 @@ function creationRefusal(
     }
   }
   return refusal;
+}
+
+/** Only a cron pattern can lack a next firing. */
+function willFire(spec: ScheduleSpec, clock: Clock): boolean {
+  if (spec.kind !== "cron") {
+    return true;
+  }
+  const now = clock.wallNanos();
+  return nextFiring(spec, now, now) !== null;
 }
 
 function optionsRefusal({ headers, subject }: MessageDraft, config: StreamConfig): ApiError | null {

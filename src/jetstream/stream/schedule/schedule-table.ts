@@ -11,7 +11,6 @@ import { withHeaders } from "../../../protocol/headers.ts";
 import { deadlineNowNanos } from "../../deadline-time.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { attemptRead } from "../../store/unreadable.ts";
-import { copyLinesBut } from "../header-lines.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import { maxSkewMicros } from "../removal/message-ages.ts";
@@ -22,9 +21,12 @@ import { firingText, nextFiring, plausibleFiring, type ScheduleSpec } from "./sc
 import type { ScheduleTimes } from "./schedule-times.ts";
 
 /**
- * The most schedules fired at once, which takes a few milliseconds. The rest follow immediately.
+ * The most schedules fired at once, which takes a few milliseconds. The rest follow immediately,
+ * but each batch costs a sync.
  */
-const fireBatchSize = 100;
+const fireBatchSize = 250;
+/** A firing counts once more for each such amount of bytes in its body. */
+const bytesPerFiring = 4096;
 /** Verifying a recovered schedule counts as this fraction of a firing. */
 const verifyShare = 1 / 8;
 /** The most schedules checked in one turn after a purge. */
@@ -35,8 +37,6 @@ const maxSleepMillis = 30_000;
 const unconfirmedSleepMillis = 250;
 /** The delay before retrying a firing that could not be stored. */
 const retryMicros = 5_000_000;
-/** Header lines that begin like this belong to the schedule, and are not copied to its messages. */
-const ownLines = ["Nats-Schedule", "Nats-Expected-", "Nats-Msg-Id:", "Nats-TTL:", "Nats-Rollup:"];
 
 export class ScheduleTable {
   readonly times: ScheduleTimes;
@@ -71,8 +71,9 @@ export class ScheduleTable {
     const { headers } = draft;
     if ((draft.tags & messageTag.schedule) !== 0) {
       // Its rollup has removed any earlier schedule on the subject.
-      this.#add(draft);
-      this.#noteTime(draft);
+      const now = this.#now();
+      this.#add(draft, now);
+      this.#noteTime(draft, now);
     } else if (this.times.size > 0) {
       // Any other message on the subject replaces the schedule, even one that a schedule published.
       this.times.remove(this.#scheduleOn(draft.subjectBytes));
@@ -83,15 +84,15 @@ export class ScheduleTable {
     } else if (next !== "") {
       const nanos = parseGoTime(next);
       if (nanos !== null) {
-        this.#noteTime(draft);
+        this.#noteTime(draft, this.#now());
         const scheduler = this.#key.set(headers.text(natsHeader.scheduler));
         this.#await(this.#scheduleOn(scheduler), microsFrom(nanos));
       }
     }
   }
 
-  #noteTime({ timeMicros }: MessageDraft): void {
-    const micros = this.#isStarted ? microsFrom(this.#now()) : timeMicros;
+  #noteTime({ timeMicros }: MessageDraft, now: bigint): void {
+    const micros = this.#isStarted ? microsFrom(now) : timeMicros;
     this.#latestMicros = Math.max(this.#latestMicros, micros);
   }
 
@@ -204,9 +205,9 @@ export class ScheduleTable {
 
   // --- timers
 
-  #add(draft: MessageDraft): void {
+  #add(draft: MessageDraft, now: bigint): void {
     const spec = readSchedule(draft.headers);
-    const [stored, now] = [this.#timeOf(draft), this.#now()];
+    const stored = this.#timeOf(draft);
     const nanos = isSpec(spec) ? nextFiring(spec, stored, now) : null;
     if (isSpec(spec) && nanos !== null) {
       const isAhead = this.#isStarted && stored > now;
@@ -260,8 +261,8 @@ export class ScheduleTable {
         // The schedule has no further attempt until the entries in flight are applied or abandoned.
         this.times.update(sequence, Number.POSITIVE_INFINITY, due);
         attempted.push(sequence);
-        attemptRead(() => this.#fire(sequence, due.micros, now));
-        left--;
+        const bytes = attemptRead(() => this.#fire(sequence, due.micros, now));
+        left -= 1 + (bytes === "unavailable" ? 0 : Math.floor(bytes / bytesPerFiring));
       } else {
         this.times.update(sequence, nowMicros + retryMicros, due);
         attemptRead(() => this.#verify(sequence, due.savedMicros, now));
@@ -306,7 +307,8 @@ export class ScheduleTable {
     }
   }
 
-  #fire(sequence: number, dueMicros: number, now: bigint): void {
+  /** Returns the size of the body that it has copied. */
+  #fire(sequence: number, dueMicros: number, now: bigint): number {
     const schedule = this.#reader.schedule(sequence);
     const { inFlight } = this.#core.committer;
     if (
@@ -316,12 +318,12 @@ export class ScheduleTable {
     ) {
       // An entry in flight removes or replaces the schedule. The table keeps it, because that entry
       // may not be committed.
-      return;
+      return 0;
     }
     const draft = schedule && this.#drafted(schedule, dueMicros, now);
     if (schedule === null || draft === null) {
       this.times.remove(sequence);
-      return;
+      return 0;
     }
     const refusal = this.#core.publishing.storeFromOrigin(draft);
     if (refusal !== null) {
@@ -329,6 +331,7 @@ export class ScheduleTable {
         `JetStream: the schedule on ${schedule.subject} of stream ${this.#core.name} could not publish: ${refusal.description}`,
       );
     }
+    return draft.bodyLength;
   }
 
   /** Builds the message to publish. Returns null if the schedule is no longer valid. */
@@ -352,7 +355,7 @@ export class ScheduleTable {
     if (rollup !== "") {
       added.push(["Nats-Rollup", rollup]);
     }
-    const block = withHeaders(withoutOwnLines(content.headers), added);
+    const block = withHeaders(content.headers, added);
     const draft = this.#draft;
     draft.clear();
     draft.subject = target;
@@ -384,11 +387,6 @@ function nextText(spec: ScheduleSpec, lastMicros: number, now: bigint): string |
   }
   const next = nextFiring(spec, BigInt(lastMicros) * bigNanosPerMicro, now);
   return next === null ? null : firingText(spec, next);
-}
-
-function withoutOwnLines(block: Uint8Array): Uint8Array {
-  const kept = new Uint8Array(block.length);
-  return kept.slice(0, copyLinesBut(ownLines, block, 0, block.length, kept, 0));
 }
 
 /** Rounds up, so that a schedule never fires early. The result is positive. */

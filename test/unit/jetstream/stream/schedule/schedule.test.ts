@@ -292,3 +292,19 @@ test("a schedule that cannot be read at startup fires once the disk has recovere
   rig.time.advance(13_000);
   expect(rig.fired).toHaveLength(1);
 });
+
+test("fewer schedules fire at once if their messages are large", () => {
+  const firedAtOnce = (body: string): number => {
+    const rig = new ScheduleRig();
+    const headers = { "Nats-Schedule": rig.at(1000), "Nats-Schedule-Target": "s.target" };
+    for (let at = 0; at < 300; at++) {
+      rig.repliesTo(`s.later.${at}`, headers, body);
+    }
+    rig.time.advance(1000);
+    const { length } = rig.fired;
+    rig.time.advance(100);
+    expect(rig.fired).toHaveLength(300);
+    return length;
+  };
+  expect([firedAtOnce("small"), firedAtOnce("x".repeat(4096))]).toEqual([250, 125]);
+});
