@@ -289,15 +289,53 @@ export class Expiry {
       this.#expireAges(now, maxChecked, 2 * stored);
     }
     if (this.#appliesTtls) {
-      for (const sequence of this.#ttls.expired(now, maxChecked + protectedMessages.size)) {
-        if (protectedMessages.isFull || this.#isUnreadable) {
-          break;
-        }
-        if (!protectedMessages.has(sequence)) {
-          this.#expire(sequence);
-        }
+      this.#expireTtls(this.#ttls.expired(now, maxChecked + protectedMessages.size));
+    }
+  }
+
+  #expireTtls(sequences: readonly number[]): void {
+    const { protectedMessages } = this.#deps;
+    const below = this.#needsChecks ? 0 : this.#removeLeading(sequences);
+    for (const sequence of sequences) {
+      if (protectedMessages.isFull || this.#isUnreadable) {
+        break;
+      }
+      if (sequence >= below && !protectedMessages.has(sequence)) {
+        this.#expire(sequence);
       }
     }
+  }
+
+  /**
+   * Messages with equal TTLs expire from the start of the stream, and can be removed as one range.
+   * Returns the end of that range, or 0 if there is none.
+   */
+  #removeLeading(sequences: readonly number[]): number {
+    const { store, commit } = this.#deps;
+    let count = 0;
+    for (let next = store.state.firstSequence; sequences[count] === next; count++) {
+      next = store.nextPresent(next + 1);
+    }
+    // A range would also remove the lost messages in it, which other replicas may still have.
+    if (count < 2 || store.lost !== null || this.#isUnreadable) {
+      return 0;
+    }
+    const below = (sequences[count - 1] ?? 0) + 1;
+    if (!this.#proposedView.isPresent(below - 1)) {
+      return 0;
+    }
+    commit({ kind: "purge", filter: "", below, isFew: true, isEviction: true }, this.#onRemoved);
+    return below;
+  }
+
+  /** Whether an expired message may have to stay for a consumer, or leave a marker. */
+  get #needsChecks(): boolean {
+    const { view, protectedMessages } = this.#deps;
+    return (
+      protectedMessages.hasGuards ||
+      protectedMessages.size > 0 ||
+      view.config.subjectDeleteMarkerTtlNanos > 0n
+    );
   }
 
   /**
@@ -404,12 +442,10 @@ export class Expiry {
   }
 
   #expireAges(now: number, maxChecked: number, minUnchecked: number): void {
-    const { ages, view, protectedMessages } = this.#deps;
+    const { ages, protectedMessages } = this.#deps;
     // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
-    const { config } = view;
-    const isGuarded = protectedMessages.hasGuards || protectedMessages.size > 0;
-    if (!this.#mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
+    if (!this.#mayStay && !this.#needsChecks) {
       this.#clearBelow(ages.firstSince(before), minUnchecked);
       return;
     }

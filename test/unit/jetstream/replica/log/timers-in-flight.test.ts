@@ -197,3 +197,16 @@ test("expiry resumes when its leader returns without the update", () => {
   rig.stall(1100);
   expect(rig.contents).toEqual([]);
 });
+
+test("a range of expired messages is proposed once, however long its commit takes", () => {
+  const rig = new TimerRig({});
+  rig.put("s.a", "", { "Nats-TTL": "1s" });
+  rig.put("s.b", "", { "Nats-TTL": "1s" });
+  rig.time.advance(1100);
+  rig.send("s.c", "kept", { "Nats-Msg-Id": "1" });
+  const { proposed } = rig.committer;
+  rig.time.advance(200_000);
+  expect(rig.committer.proposed).toBe(proposed);
+  rig.commit();
+  expect(rig.contents).toEqual(["s.c kept"]);
+});

@@ -74,6 +74,27 @@ describe("Nats-TTL", () => {
     expect(rig.sequences).toEqual([3]);
   });
 
+  test("removes the oldest messages as one range, which ends at a message that stays", () => {
+    const rig = new StreamRig({ allowMessageTtl: true });
+    for (const ttl of ["1s", "1s", "1s", "1s", "5s", "1s", "1s"]) {
+      rig.publish("s.a", "", { "Nats-TTL": ttl });
+    }
+    rig.stream.removeMessage(2, false, () => undefined);
+    using ranges = spyOn(rig.store, "removeBelow");
+    rig.time.advance(1100);
+    expect([rig.sequences, ranges.mock.calls]).toEqual([[5], [[5]]]);
+  });
+
+  test("reports each message of a range to consumers", () => {
+    const rig = new StreamRig({ allowMessageTtl: true });
+    const listener = new TestListener();
+    rig.stream.listen(listener);
+    rig.publish("s.a", "", { "Nats-TTL": "1s" });
+    rig.publish("s.b", "", { "Nats-TTL": "1s" });
+    rig.time.advance(1100);
+    expect(listener.heard).toEqual(["removed 1", "removed 2"]);
+  });
+
   test("removes more messages in a turn than publishers store, while it is behind", () => {
     const rig = new StreamRig({ allowMessageTtl: true });
     const message = { subject: "s.a", body: "", reply: "", headers: { "Nats-TTL": "1s" } };
@@ -85,12 +106,12 @@ describe("Nats-TTL", () => {
         time.endOfTurn(publish);
       }
     };
-    const remove = store.remove.bind(store);
-    store.remove = (sequence, erases): boolean => {
-      if (sequence === 2) {
+    const removeBelow = store.removeBelow.bind(store);
+    store.removeBelow = (below): number => {
+      if (store.state.firstSequence === 1) {
         time.endOfTurn(publish);
       }
-      return remove(sequence, erases);
+      return removeBelow(below);
     };
     time.advance(1050);
     expect(store.state.firstSequence).toBe(6001);
@@ -113,14 +134,14 @@ describe("Nats-TTL", () => {
         rig.time.endOfTurn(look);
       }
     };
-    const remove = rig.store.remove.bind(rig.store);
-    rig.store.remove = (sequence, erases): boolean => {
+    const removeBelow = rig.store.removeBelow.bind(rig.store);
+    rig.store.removeBelow = (below): number => {
       // The first message expires alone, because each is one microsecond newer than the previous
       // one.
-      if (sequence === 2) {
+      if (rig.store.state.firstSequence === 2) {
         rig.time.endOfTurn(look);
       }
-      return remove(sequence, erases);
+      return removeBelow(below);
     };
     rig.time.advance(1050);
     expect(left.at(-1)).toBe(0);
