@@ -257,11 +257,11 @@ function rollupRefusal(draft: MessageDraft, view: BatchView): ApiError | null {
     : null;
 }
 
-function draftOf(staged: StagedMessage): MessageDraft {
+function draftOf({ subject, bytes, headerLength }: StagedMessage): MessageDraft {
   const draft = new MessageDraft();
-  draft.subject = staged.subject;
-  draft.setHeaders(staged.bytes.subarray(0, staged.headerLength));
-  draft.setBody(staged.bytes.subarray(staged.headerLength));
+  draft.subject = subject;
+  draft.setHeaders(bytes, 0, headerLength);
+  draft.setBody(bytes, headerLength, bytes.length - headerLength);
   return draft;
 }
 
