@@ -53,22 +53,22 @@ export class PatternSteps {
   /** Returns the state after consuming one more byte. */
   step(state: number, byte: number): number {
     const nodes = this.#nodes;
-    const at = (state >>> 1) * nodeWords;
-    const bits = nodes[at + bitsWord] ?? 0;
+    const at = Math.imul(state >> 1, nodeWords);
+    const bits = nodes[(at + bitsWord) | 0] ?? 0;
     if ((bits & (tokenBit | tailBit)) !== 0) {
       if (byte !== dot || (bits & tailBit) !== 0) {
         return state | 1;
       }
       // A dot ends the `*` token, and the node's only possible child is that dot.
       const next = nodes[at] ?? 0;
-      return (state & 1) === 1 && next !== 0 ? next * 2 : deadState;
+      return (state & 1) === 1 && next !== 0 ? next << 1 : deadState;
     }
     for (let child = nodes[at] ?? 0; child !== 0;) {
-      const offset = child * nodeWords;
-      if (((nodes[offset + bitsWord] ?? 0) & byteMask) === byte) {
-        return child * 2;
+      const offset = Math.imul(child, nodeWords);
+      if (((nodes[(offset + bitsWord) | 0] ?? 0) & byteMask) === byte) {
+        return child << 1;
       }
-      child = nodes[offset + siblingWord] ?? 0;
+      child = nodes[(offset + siblingWord) | 0] ?? 0;
     }
     return deadState;
   }
@@ -101,10 +101,11 @@ export class PatternSteps {
 
   /** Returns whether any pattern matches the subject in bytes[start, start + length). */
   matchesAt(bytes: Uint8Array, start: number, length: number): boolean {
+    const end = (start + length) | 0;
     for (const begin of this.starts) {
-      let state = begin;
-      for (let at = start; at < start + length && state !== deadState; at++) {
-        state = this.step(state, bytes[at] ?? 0);
+      let state = begin | 0;
+      for (let at = start | 0; at < end && state !== deadState; at = (at + 1) | 0) {
+        state = this.step(state, bytes[at] ?? 0) | 0;
       }
       if (state !== deadState && this.accepts(state)) {
         return true;

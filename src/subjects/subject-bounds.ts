@@ -2,7 +2,7 @@
 // (subject-walk.ts), it needs neither the subjects nor their order, and it does not match a leaf
 // whose sequences cannot lower the result.
 
-import { offsetInPage, type WordArena } from "../base/word-arena.ts";
+import { offsetInPage, pageOf, type WordArena } from "../base/word-arena.ts";
 import { anyByte, deadState, type PatternSteps } from "./pattern-steps.ts";
 import {
   childOffset,
@@ -86,25 +86,32 @@ export class LowerBoundSearch {
       const offset = wanted < 0 ? -1 : childOffset(words, at, wanted);
       this.#nodes++;
       this.#enter(offset < 0 ? 0 : (words[offset] ?? 0), steps.step(state, wanted));
-      return;
+    } else {
+      this.#enterAll(fork, state);
     }
+  }
+
+  #enterAll(fork: number, state: number): void {
+    const steps = this.#steps;
+    const words = this.#arena.wordsOf(fork);
+    const at = offsetInPage(fork);
     const isDense = kindOf(words[at] ?? 0) === denseKind;
     const count = countOf(words, at);
     const children = childrenAt(words, at) | 0;
     const keys = keysAt(words, at);
     this.#nodes += count;
+    const page = pageOf(fork);
     for (let position = 0; position < (isDense ? byteValues : count); position++) {
-      const child = (words[children + position] ?? 0) | 0;
-      if (child !== 0 && this.#mayLower(child)) {
+      const child = (words[(children + position) | 0] ?? 0) | 0;
+      if (child === 0) {
+        continue;
+      }
+      const own = pageOf(child) === page ? words : this.#arena.wordsOf(child);
+      const start = offsetInPage(child);
+      if (kindOf(own[start] ?? 0) !== leafKind || firstOf(own, start) < this.#lowest) {
         const byte = isDense ? position : (this.#arena.bytesOf(fork)[keys + position] ?? 0);
         this.#enter(child, steps.step(state, byte));
       }
     }
-  }
-
-  #mayLower(record: number): boolean {
-    const words = this.#arena.wordsOf(record);
-    const at = offsetInPage(record);
-    return kindOf(words[at] ?? 0) !== leafKind || firstOf(words, at) < this.#lowest;
   }
 }

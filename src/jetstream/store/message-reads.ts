@@ -136,6 +136,30 @@ export function readNext(
   }
 }
 
+/**
+ * Like `readNext`, but returns "far" if the match takes a search in steps. That includes a search
+ * that has to wait for a cold record.
+ */
+export function readNearby(
+  store: MessageStore,
+  filter: SubjectFilter,
+  from: number,
+  into: MessageView,
+): ReadResult | "far" {
+  into.isCold = false;
+  const found = findNearby(store, filter, from, into);
+  if (found === "unavailable") {
+    return into.isCold ? "far" : found;
+  }
+  if (found === 0) {
+    return "far";
+  }
+  // The search has read the whole message, unless its head was enough.
+  return found <= end && into.recordsEnd > 0
+    ? resultOf(store, true, from, found)
+    : readNext(store, filter, from, into, end, found);
+}
+
 /** Like `StoreSearch.nextNearby`. */
 export function findNearby(
   store: MessageStore,

@@ -6,12 +6,13 @@ import type { Gradual } from "../../../base/gradual.ts";
 import { countBelow } from "../../../base/lists.ts";
 import type { BatchProgress, ReplyTo } from "../../../base/stored-reply.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
+import { maxStepCost } from "../../store/index/search-costs.ts";
 import {
-  findNearby,
   isAwaited,
   isTimeCold,
   type ReadResult,
   readListed,
+  readNearby,
   readNext,
 } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -21,7 +22,7 @@ import { attemptRead } from "../../store/unreadable.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
 import { type DirectResponder, keptReply, missingStatus, noHeaders } from "./direct-responder.ts";
 import { findLastMessages } from "./last-messages.ts";
-import { locateNext, matchesAll } from "./located-get.ts";
+import { locateAtOnce, locateNext, matchesAll } from "./located-get.ts";
 import type { GetOrigin } from "./waiting-gets.ts";
 
 /** After this many messages, a response continues in the background. */
@@ -90,6 +91,8 @@ class BatchResponse {
   readonly #responder: DirectResponder;
   readonly #origin: GetOrigin;
   readonly #steps: Steps;
+  /** The cost of the store's searches when the current step began. */
+  #costBefore: number;
 
   constructor(
     responder: DirectResponder,
@@ -101,11 +104,27 @@ class BatchResponse {
     this.#responder = responder;
     this.sender = sender;
     this.#origin = origin;
+    this.#costBefore = responder.stream.store.search.cost;
     this.#steps = send(this, responder.stream.store, request);
   }
 
   get isAfterOtherGets(): boolean {
     return this.#responder.stream.waitingGets.has(this.#origin);
+  }
+
+  /**
+   * Returns true if the next message must wait for another step. A filter may pass many records for
+   * each match.
+   */
+  endsStep(): boolean {
+    const { cost } = this.#responder.stream.store.search;
+    const isDue =
+      cost - this.#costBefore >= maxStepCost ||
+      this.sender.sent % maxSentAtOnce === maxSentAtOnce - 1;
+    if (isDue) {
+      this.#costBefore = cost;
+    }
+    return isDue;
   }
 
   resume(result: ReadResult): void {
@@ -274,22 +293,51 @@ class BatchSender {
   }
 }
 
+interface BatchStart {
+  readonly filter: SubjectFilter;
+  /** There is no match between the requested start and this sequence. */
+  readonly from: number;
+  /** The number of matches, and the stream's last sequence when they were counted. */
+  readonly matching: number;
+  readonly lastSequence: number;
+}
+
+/** Returns null if a message cannot be read. */
+function* startOfBatch(
+  response: BatchResponse,
+  store: MessageStore,
+  request: DirectGetRequest,
+): Steps<BatchStart | null> {
+  const { next_by_subj: subject } = request;
+  const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
+  yield* loadingTime(response, store, request.start_time);
+  const start = startOf(store, request);
+  if (start === "unavailable") {
+    return null;
+  }
+  const from = Math.max(1, start);
+  const matching = yield* scanned(store.search.count(filter, from));
+  if (matching === "unavailable") {
+    return null;
+  }
+  const isPattern = !filter.isAll && filter.literal === null;
+  const first = isPattern ? locateAtOnce(store, filter, from, response.message) : 0;
+  return { filter, from: first || from, matching, lastSequence: store.state.lastSequence };
+}
+
 function* sendBatch(
   response: BatchResponse,
   store: MessageStore,
   request: DirectGetRequest,
 ): Steps {
   const { sender, message } = response;
-  const { next_by_subj: subject, batch } = request;
-  const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
-  yield* loadingTime(response, store, request.start_time);
-  const start = startOf(store, request);
-  let next = start === "unavailable" ? 1 : Math.max(1, start);
-  const matching = yield* scanned(store.search.count(filter, next));
-  if (start === "unavailable" || matching === "unavailable") {
+  const { batch } = request;
+  const start = yield* startOfBatch(response, store, request);
+  if (start === null) {
     return sender.status(missingStatus.unavailable);
   }
-  const { lastSequence } = store.state;
+  const { filter, matching } = start;
+  let next = start.from;
   const upcoming = (): number[] => presentFrom(store, next, batch - sender.sent);
   const repeat = (): ReadResult =>
     readRemoved(response, store, filter, next) ? "found" : readNext(store, filter, next, message);
@@ -298,13 +346,16 @@ function* sendBatch(
     if (sender.sent > 0) {
       yield null;
     }
-    const wait = waitBeforeRead(store, filter, next, sender.sent);
-    const located = wait === null ? next : yield* wait;
-    if (located === "unavailable") {
-      return sender.status(missingStatus.unavailable);
+    const isPaused = response.endsStep();
+    let first = isPaused ? "far" : readIfNear(response, store, filter, next);
+    if (first === "far") {
+      const located = yield* locateInSteps(response, store, filter, next, isPaused);
+      if (located === "unavailable") {
+        return sender.status(missingStatus.unavailable);
+      }
+      next = located;
+      first = repeat();
     }
-    next = located;
-    const first = repeat();
     const result = first === "unavailable" ? yield { repeat, upcoming } : first;
     if (result === "absent" && sender.sent > 0) {
       break;
@@ -315,11 +366,18 @@ function* sendBatch(
     next = message.sequence + 1;
     hasRoom = sender.send(message, Math.max(0, matching - sender.sent - 1));
   }
-  const hasGrown = store.state.lastSequence > lastSequence;
-  const pending = hasGrown
+  sender.end(yield* pendingAfter(store, start, next, sender.sent));
+}
+
+function* pendingAfter(
+  store: MessageStore,
+  { filter, matching, lastSequence }: BatchStart,
+  next: number,
+  sent: number,
+): Steps<number | "unavailable"> {
+  return store.state.lastSequence > lastSequence
     ? yield* scanned(store.search.count(filter, next))
-    : Math.max(0, matching - sender.sent);
-  sender.end(pending);
+    : Math.max(0, matching - sent);
 }
 
 function presentFrom(store: MessageStore, from: number, count: number): number[] {
@@ -339,7 +397,7 @@ function readRemoved(
   filter: SubjectFilter,
   from: number,
 ): boolean {
-  const sequence = pinned[countBelow(pinned, from)];
+  const sequence = pinned.length === 0 ? undefined : pinned[countBelow(pinned, from)];
   return (
     sequence !== undefined &&
     store.pins?.readCopy(sequence, message) === true &&
@@ -347,31 +405,33 @@ function readRemoved(
   );
 }
 
-/**
- * Returns null if the next match can be read at once. Otherwise the steps return a sequence from
- * which it is near.
- */
-function waitBeforeRead(
+function readIfNear(
+  response: BatchResponse,
   store: MessageStore,
   filter: SubjectFilter,
   from: number,
-  sent: number,
-): Steps<number | "unavailable"> | null {
-  const isFar = !matchesAll(store, filter) && findNearby(store, filter, from) === 0;
-  // A filter may pass many records for each match.
-  const maxSent = filter.isAll ? maxSentAtOnce : maxSentAtOnce / 16;
-  const search = isFar ? scanned(locateNext(store, filter, from, "lookup")) : null;
-  return sent % maxSent === maxSent - 1 ? inNextStep(search, from) : search;
+): ReadResult | "far" {
+  if (readRemoved(response, store, filter, from)) {
+    return "found";
+  }
+  return matchesAll(store, filter)
+    ? readNext(store, filter, from, response.message)
+    : readNearby(store, filter, from, response.message);
 }
 
-function* inNextStep(
-  search: Steps<number | "unavailable"> | null,
+/** Returns a sequence from which the next match is near. With `isPaused`, it begins a new step. */
+function* locateInSteps(
+  response: BatchResponse,
+  store: MessageStore,
+  filter: SubjectFilter,
   from: number,
+  isPaused: boolean,
 ): Steps<number | "unavailable"> {
-  if ((yield* scanned(nextStep())) === "unavailable") {
+  if (isPaused && (yield* scanned(nextStep())) === "unavailable") {
     return "unavailable";
   }
-  return search === null ? from : yield* search;
+  const isNear = isPaused && readIfNear(response, store, filter, from) !== "far";
+  return isNear ? from : yield* scanned(locateNext(store, filter, from, "lookup"));
 }
 
 function* sendLastOfEach(

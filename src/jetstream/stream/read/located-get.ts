@@ -74,11 +74,11 @@ export function matchesAll({ index, state }: MessageStore, filter: SubjectFilter
  */
 export function locateAtOnce(
   store: MessageStore,
-  pattern: string,
+  filter: SubjectFilter,
   from: number,
   view: MessageView,
 ): number {
-  const found = attemptRead(() => store.search.firstNearby(SubjectFilter.of(pattern), from, view));
+  const found = attemptRead(() => store.search.firstNearby(filter, from, view));
   return found === "unavailable" ||
     found > store.state.lastSequence ||
     isAwaited(store, from, found)

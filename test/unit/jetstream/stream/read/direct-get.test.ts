@@ -181,6 +181,26 @@ describe("a batched direct get", () => {
     expect(replies.map(({ status, body }) => status || body)).toEqual([...expected, "204 EOB"]);
   });
 
+  test("with a filter reads each message once, and takes further steps only to pass many", () => {
+    const rig = new StreamRig({ allowDirect: true });
+    const subjects = Array.from({ length: 6000 }, (_, at) => {
+      return at < 1000 ? "s.other" : at < 1100 ? `s.dense.${at}` : `s.${at % 40}.x`;
+    });
+    rig.askTogether(subjects.map((subject) => ({ subject, body: "", reply: "" })));
+    rig.time.turn();
+    const { search } = rig.store;
+    const { cost } = search;
+    expect(rig.ask(get, '{"next_by_subj":"s.dense.*","batch":100}')).toHaveLength(101);
+    expect(search.cost - cost).toBeLessThan(105);
+    const sparse = rig.ask(get, '{"next_by_subj":"s.7.*","batch":100}');
+    expect(sparse.length).toBeLessThan(60);
+    rig.time.advance(100);
+    expect(sparse.map(({ headers }) => Number(headers["Nats-Sequence"] ?? 0))).toEqual([
+      ...Array.from({ length: 100 }, (_, at) => 1128 + 40 * at),
+      0,
+    ]);
+  });
+
   test("stops after the message that reaches max_bytes", () => {
     const rig = filled();
     expect(bodies(rig, { seq: 1, batch: 5, max_bytes: 5 })).toEqual(["1", "2", "204 EOB"]);
