@@ -236,7 +236,7 @@ async function* examineConsumer(
     };
     return;
   }
-  const journal = stores.openConsumer(location, name, "file");
+  const journal = stores.openConsumer(location, name);
   if (journal.isDamaged || journal.failure !== null) {
     yield {
       severity: "warning",

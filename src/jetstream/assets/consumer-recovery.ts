@@ -54,7 +54,7 @@ export function takeMemoryState(
   description: ConsumerDescription,
 ): Uint8Array | null {
   const { name, config } = description;
-  const journal = accountDeps.stores.openConsumer(location, name, "file");
+  const journal = accountDeps.stores.openConsumer(location, name);
   const snapshot = journal.takeRecovered()?.snapshot ?? null;
   changes.run(name, (done) => {
     const describe = (): void =>

@@ -16,6 +16,7 @@ import {
   LogConsumerStore,
   noConsumerStore,
   type OpenConsumerStore,
+  restoredInMemory,
 } from "../consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
 import type { StreamLocation } from "../store/stores.ts";
@@ -38,6 +39,8 @@ export class ConsumerStorage {
   /** Where a memory stream keeps the configurations of its consumers, if it does. */
   memoryStreamFiles: StreamLocation | null = null;
   readonly #deps: ConsumerStorageDeps;
+  /** The consumers that were created here and never had a file, so a deletion needs no disk. */
+  readonly #withoutFiles: Set<string> = new Set();
 
   constructor(deps: ConsumerStorageDeps) {
     this.#deps = deps;
@@ -62,8 +65,16 @@ export class ConsumerStorage {
     if (config.direct) {
       return () => noConsumerStore;
     }
-    const storage = this.#isOnDisk(config) ? "file" : "memory";
-    const journal = accountDeps.stores.openConsumer(location, name, storage);
+    if (!this.#isOnDisk(config)) {
+      return (consumer, isAdopted) => {
+        if (!isAdopted) {
+          this.#withoutFiles.add(name);
+        }
+        return snapshot === null ? noConsumerStore : restoredInMemory(consumer, snapshot);
+      };
+    }
+    this.#withoutFiles.delete(name);
+    const journal = accountDeps.stores.openConsumer(location, name);
     if (snapshot !== null) {
       journal.replace(snapshot);
     }
@@ -84,6 +95,7 @@ export class ConsumerStorage {
       onDone(null);
       return;
     }
+    this.#withoutFiles.delete(name);
     const { accountDeps } = this.#deps;
     const description = encodeConsumerDescription({ name, config, createdNanos });
     accountDeps.stores.describeConsumer(location, name, description, (failure) =>
@@ -96,7 +108,7 @@ export class ConsumerStorage {
     const { accountDeps, location, log } = this.#deps;
     if (log !== undefined) {
       log.whenCommitted(() => onDone(null));
-    } else if (config.direct) {
+    } else if (this.#withoutFiles.delete(name) || config.direct) {
       onDone(null);
     } else {
       const files = this.memoryStreamFiles;

@@ -104,7 +104,7 @@ export class OwnedCore implements RemovalObserver {
     this.accountClient = stream.accountClient;
     this.sender = new MessageSender(stream.accountClient, this);
     this.cursor = new Cursor(stream, owner);
-    this.stateStore = deps.openStore(this);
+    this.stateStore = deps.openStore(this, deps.isAdopted === true);
   }
 
   get ackNames(): AckSubjectNames {

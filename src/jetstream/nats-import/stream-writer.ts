@@ -191,8 +191,8 @@ export async function writeConsumers(
   const write = async ({ name, description, snapshot }: EncodedConsumer): Promise<void> => {
     await written((done) => stores.describeConsumer(location, name, description, done));
     if (snapshot !== null) {
-      requireSuccess(await replaceJournal(stores.openConsumer(location, name, "file"), snapshot));
-      const journal = stores.openConsumer(location, name, "file");
+      requireSuccess(await replaceJournal(stores.openConsumer(location, name), snapshot));
+      const journal = stores.openConsumer(location, name);
       const isSame = equalBytes(journal.takeRecovered()?.snapshot ?? new Uint8Array(0), snapshot);
       await journal.close();
       requireSuccess(isSame ? null : `verification of the consumer ${JSON.stringify(name)} failed`);

@@ -85,7 +85,7 @@ async function write(
   if (change === consumerChange.configured) {
     return new Promise((resolve) => stores.describeConsumer(location, name, bytes, resolve));
   }
-  return replaceJournal(stores.openConsumer(location, name, "file"), bytes.slice());
+  return replaceJournal(stores.openConsumer(location, name), bytes.slice());
 }
 
 /** Closes the journal. Returns null once the state is durable, otherwise the failure. */

@@ -127,7 +127,7 @@ export interface Stores {
     location: StreamLocation,
     options: StreamStoreOptions,
   ): Gradual<MessageStore>;
-  openConsumer(location: StreamLocation, name: string, storage: "file" | "memory"): StateJournal;
+  openConsumer(location: StreamLocation, name: string): StateJournal;
   /** Opens the journal of a stream's mirror or source positions. It is deleted with the stream. */
   openOrigins(location: StreamLocation, storage: "file" | "memory"): StateJournal;
   /**

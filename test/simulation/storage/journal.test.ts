@@ -47,7 +47,7 @@ class JournalStage {
       syncIntervalMillis: this.random.isOne(4) ? 30 : 0,
     };
     this.stores = this.#open();
-    this.journal = this.stores.openConsumer(location, "C", "file");
+    this.journal = this.stores.openConsumer(location, "C");
     this.#history = [stateOf(this.journal)];
   }
 
@@ -86,7 +86,7 @@ class JournalStage {
     this.time = new SimulatedTime();
     this.disk = isKillOnly ? this.disk.killProcess(this.time) : this.disk.losePower(this.time);
     this.stores = this.#open();
-    this.journal = this.stores.openConsumer(location, "C", "file");
+    this.journal = this.stores.openConsumer(location, "C");
     const found = stateOf(this.journal);
     const min = this.isRelaxed ? 0 : durable;
     const isKnown = history.some((state, ticket) => ticket >= min && areSame(state, found));
@@ -187,7 +187,7 @@ async function journalFiles(): Promise<Map<string, Uint8Array>> {
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random, timers: time });
   const stores = openStores(disk, time, random, {});
-  const journal = stores.openConsumer(location, "C", "file");
+  const journal = stores.openConsumer(location, "C");
   const [snapshot = "", ...changes] = wanted;
   journal.replace(encoder.encode(snapshot));
   stores.commitTurn();
@@ -207,7 +207,7 @@ function read(files: ReadonlyMap<string, Uint8Array>): { state: State; isDamaged
   const random = new SimulatedRandom(1);
   const time = new SimulatedTime();
   const disk = SimulatedDisk.withFiles(files, { random, timers: time });
-  const journal = openStores(disk, time, random, {}).openConsumer(location, "C", "file");
+  const journal = openStores(disk, time, random, {}).openConsumer(location, "C");
   return { state: stateOf(journal), isDamaged: journal.isDamaged };
 }
 

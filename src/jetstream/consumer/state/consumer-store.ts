@@ -56,7 +56,8 @@ export interface ConsumerStore {
   close(): Promise<void>;
 }
 
-export type OpenConsumerStore = (consumer: StoredConsumer) => ConsumerStore;
+/** `isAdopted` is false for a consumer that is being created. */
+export type OpenConsumerStore = (consumer: StoredConsumer, isAdopted: boolean) => ConsumerStore;
 
 const ignore = (): void => {};
 
@@ -69,8 +70,8 @@ const maxLagMillis = 1000;
 const maxLazyPending = 10_000;
 
 /**
- * A store that persists nothing. It is used for direct consumers, which their clients recreate
- * after a restart.
+ * A store that persists nothing. It is used for unreplicated consumers with memory storage, and for
+ * direct consumers, which their clients recreate after a restart.
  */
 export const noConsumerStore: ConsumerStore = {
   failure: null,
@@ -83,6 +84,19 @@ export const noConsumerStore: ConsumerStore = {
   whenDurable: (onDone) => onDone(null),
   close: () => Promise.resolve(),
 };
+
+/** Like `noConsumerStore`, for a consumer that begins with the state in `snapshot`. */
+export function restoredInMemory(consumer: StoredConsumer, snapshot: Uint8Array): ConsumerStore {
+  let initial: Uint8Array | null = snapshot;
+  return {
+    ...noConsumerStore,
+    *recover(report: (problem: string) => void): Gradual<number | null> {
+      const state = initial;
+      initial = null;
+      return state === null ? null : yield* recoverSnapshot(consumer, state, report);
+    },
+  };
+}
 
 export interface LoggedConsumer extends ConsumerDescription {
   readonly ledger: ConsumerLedger;

@@ -271,10 +271,8 @@ class FileStores implements Stores {
     return store;
   }
 
-  openConsumer(location: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
-    return storage === "memory"
-      ? this.#options.memory.openConsumer(location, name, storage)
-      : this.#youngJournal(this.#consumerDirectory(location, name), contextOf(location, name));
+  openConsumer(location: StreamLocation, name: string): StateJournal {
+    return this.#youngJournal(this.#consumerDirectory(location, name), contextOf(location, name));
   }
 
   openOrigins(location: StreamLocation, storage: "file" | "memory"): StateJournal {
@@ -318,7 +316,6 @@ class FileStores implements Stores {
 
   removeConsumer(location: StreamLocation, name: string, onDone: OnDone): void {
     const consumers = `${this.#streamDirectory(location)}/${consumersDirectory}`;
-    this.#options.memory.removeConsumer(location, name, () => undefined);
     this.#remove(consumers, directoryName(name), onDone);
   }
 

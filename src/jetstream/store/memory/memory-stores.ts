@@ -122,8 +122,8 @@ export class MemoryStores implements Stores {
     return made;
   }
 
-  openConsumer(location: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
-    return this.#openJournal(this.#consumerAt(location, name), storage);
+  openConsumer(location: StreamLocation, name: string): StateJournal {
+    return this.#openJournal(this.#consumerAt(location, name), "file");
   }
 
   openOrigins(location: StreamLocation, storage: "file" | "memory"): StateJournal {

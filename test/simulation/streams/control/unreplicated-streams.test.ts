@@ -396,3 +396,41 @@ test("a consumer with memory storage keeps its position when its stream is scale
     expect(await take(cluster, 2)).toBe("m0");
   });
 }, 60_000);
+
+test.each([false, true])(
+  "an ordered consumer that an update has stored stays deleted, also if it was recovered (%p)",
+  async (isRecovered) => {
+    const cluster = new StreamCluster(6);
+    await cluster.play(async () => {
+      await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
+      const only = cluster.at((await infoOf(cluster, 0, () => true)).cluster.leader);
+      const restart = async (): Promise<void> => {
+        await cluster.stop(only);
+        cluster.start(only);
+        await publish(cluster, (only + 1) % 3, 0, 1);
+      };
+      const ask = (request: string, body: object | string = ""): Promise<unknown> =>
+        cluster.ask((only + 1) % 3, `$JS.API.CONSUMER.${request}.S.O`, body, success);
+      const config = {
+        name: "O",
+        ack_policy: "none",
+        mem_storage: true,
+        inactive_threshold: 3600e9,
+      };
+      for (const maxDeliver of [1, 2, ...(isRecovered ? [] : [1])]) {
+        await ask("CREATE", { stream_name: "S", config: { ...config, max_deliver: maxDeliver } });
+      }
+      const files = (): string[] =>
+        [...cluster.machine(only).disk.files().keys()].filter((path) => path.includes("/O/"));
+      await cluster.pause(3000);
+      expect(files()).not.toEqual([]);
+      if (isRecovered) {
+        await restart();
+      }
+      await ask("DELETE");
+      await restart();
+      expect(files()).toEqual([]);
+    });
+  },
+  60_000,
+);

@@ -43,7 +43,7 @@ test("a store without a configuration journal opens with all its data, even afte
       return store.read(sequence, view) ? decoder.decode(view.body) : null;
     });
     expect(bodies).toEqual(["message 1", null, "message 3", "message 4", "message 5"]);
-    const consumer = stores.openConsumer(location, "C", "file");
+    const consumer = stores.openConsumer(location, "C");
     expect([consumer.isDamaged, consumer.takeRecovered() === null]).toEqual([false, false]);
     let isSafe = false;
     stores.syncFound(() => {

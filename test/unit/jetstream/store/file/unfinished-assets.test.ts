@@ -110,7 +110,7 @@ test("a consumer whose configuration was never fully written does not exist, eve
 test("a consumer does not exist if a crash has kept only its initial state", async () => {
   await described();
   const stores = openStores();
-  const journal = stores.openConsumer(location, "d", "file");
+  const journal = stores.openConsumer(location, "d");
   journal.replace(description);
   await journal.close();
   const running = directory;

@@ -18,7 +18,7 @@ describe("stores in memory", () => {
     let woken = 0;
     const stores = new MemoryStores({ wake: () => woken++ });
     const store = stores.openMessages(location, file);
-    const journal = stores.openConsumer(location, "C", "memory");
+    const journal = stores.openOrigins(location, "memory");
     const done: (string | null)[] = [];
     store.append(runOfOne(newMessage({ sequence: 1 })));
     store.append(runOfOne(newMessage({ sequence: 2 })));
@@ -57,7 +57,7 @@ describe("stores in memory", () => {
     stores.describeConsumer(location, "two", text("2"), none);
     stores.describeConsumer(location, "one", text("1"), none);
     stores.openMessages(location, file).append(runOfOne(newMessage({ sequence: 1 })));
-    const journal = stores.openConsumer(location, "one", "file");
+    const journal = stores.openConsumer(location, "one");
     expect(journal.takeRecovered()).toBeNull();
     journal.replace(text("state"));
     journal.append(text("more"));
@@ -69,7 +69,7 @@ describe("stores in memory", () => {
     ]);
     expect(Array.from(found[0]?.consumers ?? [], ({ name }) => name)).toEqual(["one", "two"]);
     expect(stores.openMessages(location, file).state.messages).toBe(1);
-    const again = stores.openConsumer(location, "one", "file");
+    const again = stores.openConsumer(location, "one");
     const recovered = again.takeRecovered();
     expect(recovered?.snapshot).toEqual(text("state"));
     expect(recovered?.changes).toEqual([text("more")]);
@@ -82,10 +82,10 @@ describe("stores in memory", () => {
     const stores = new MemoryStores({ wake: () => undefined });
     const memory = { ...file, storage: "memory" as const };
     stores.openMessages(location, memory).append(runOfOne(newMessage({ sequence: 1 })));
-    const journal = stores.openConsumer(location, "C", "memory");
+    const journal = stores.openOrigins(location, "memory");
     journal.append(text("change"));
     expect(journal.changeBytes).toBe(0);
     expect(stores.openMessages(location, memory).state.messages).toBe(0);
-    expect(stores.openConsumer(location, "C", "memory").takeRecovered()).toBeNull();
+    expect(stores.openOrigins(location, "memory").takeRecovered()).toBeNull();
   });
 });
