@@ -64,11 +64,11 @@ export class WordArena {
    * the next allocation.
    */
   wordsOf(reference: number): Uint32Array<ArrayBuffer> {
-    return this.#words[reference >>> pageBits] ?? noWords;
+    return this.#words[pageOf(reference)] ?? noWords;
   }
 
   bytesOf(reference: number): Uint8Array<ArrayBuffer> {
-    return this.#bytes[reference >>> pageBits] ?? noBytes;
+    return this.#bytes[pageOf(reference)] ?? noBytes;
   }
 
   /** Allocates an uninitialized record of `size` words and returns its reference. */
@@ -87,7 +87,7 @@ export class WordArena {
    * change.
    */
   willChange(reference: number, size: number): void {
-    this.#snapshot?.preserve(reference >>> pageBits, offsetInPage(reference), size);
+    this.#snapshot?.preserve(pageOf(reference), offsetInPage(reference), size);
   }
 
   free(reference: number, size: number): void {
