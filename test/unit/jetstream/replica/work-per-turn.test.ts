@@ -10,7 +10,8 @@ import { StreamRig, TestListener } from "../stream/stream-rig.ts";
 import { ManualCommitRig } from "./manual-commit-rig.ts";
 
 const subjects = 2400;
-const perSubject = 3;
+/** The stream has more messages than any bound below. */
+const perSubject = 5;
 /** One commit applies up to 17 steps. */
 const maxRemovedPerCommit = 17 * maxRemovalsPerStep;
 /** Expiry does not read the messages that it removes, so its steps are larger. */
