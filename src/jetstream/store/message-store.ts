@@ -130,10 +130,10 @@ export interface StoreIndex {
   /** The stream maintains these, and a file store keeps them in its checkpoint. */
   readonly shifts: ClockShifts;
   /**
-   * While it is set, it receives the sequence and the subject of each removed message. It must not
-   * use the store.
+   * While it is set, the sequence of each removed message is appended to the lists that it returns
+   * for the message's subject. It must not use the store.
    */
-  onRemoved: ((message: MessageView) => void) | null;
+  removedLists: ((subject: TextBytes) => readonly number[][]) | null;
   /**
    * Counts the changes that `onRemoved` misses: emptying the store at once, and losing or restoring
    * a message.
@@ -327,10 +327,15 @@ export interface MessageStore {
    */
   prepareRemoval?(below: number): void;
   /**
-   * Loads the stored heads of some messages from `from` on, so that removing them reads no record.
-   * Returns the sequence after them, which is `from` if none are stored. Throws like `describe`.
+   * Loads the heads of some messages from `from` on, so that removing them reads no record. Returns
+   * the sequence after them, which is `from` if it has no head. Throws like `describe`.
    */
   loadHeads?(from: number, view: MessageView): number;
+  /**
+   * Like `loadHeads`, but brings the records of local messages into the page cache, up to about
+   * `below`. It also reads the removed records between them.
+   */
+  loadRecords?(from: number, below: number, view: MessageView): number;
   /** For one step of a long scan; see `DenseReader`. Returns null if `from` is remote. */
   beginPass?(
     from: number,

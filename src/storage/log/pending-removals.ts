@@ -11,18 +11,14 @@ export class PendingRemovals {
   #runs: number[] = [];
   #below = 0;
 
-  add(sequence: number): void {
-    const runs = this.#runs;
-    const last = runs.length - 1;
-    if (last > 0 && runs[last] === sequence - 1) {
-      runs[last] = sequence;
-    } else {
-      runs.push(sequence, sequence);
-    }
-  }
-
   addRange(first: number, last: number): void {
-    this.#runs.push(first, last);
+    const runs = this.#runs;
+    const end = runs.length - 1;
+    if (end > 0 && runs[end] === first - 1) {
+      runs[end] = last;
+    } else {
+      runs.push(first, last);
+    }
   }
 
   addBelow(first: number): void {

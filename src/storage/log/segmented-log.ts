@@ -241,12 +241,12 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog, Purgin
   remove(sequence: number, length: number): void {
     this.#change();
     this.uncount(sequence, length);
-    this.#removals.add(sequence);
+    this.#removals.addRange(sequence, sequence);
   }
 
   /**
-   * Like `remove`, for `count` messages of one segment, without a tombstone. Used for the oldest
-   * messages, which `removeBelow` covers.
+   * Like `remove`, for `count` messages of one segment, without a tombstone. `removeBelow` or
+   * `removeUncounted` must cover them.
    */
   uncount(sequence: number, length: number, count = 1): void {
     const segment = this.list.segmentOf(sequence);
@@ -338,7 +338,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog, Purgin
     this.skipTo(this.#writer.nextSequence);
   }
 
-  /** Writes a tombstone for messages that are not counted in any segment: lost or remote ones. */
+  /**
+   * Writes a tombstone for messages that are not counted in any segment, such as lost or remote
+   * ones, or that the caller passes to `uncount`.
+   */
   removeUncounted(first: number, last: number): void {
     this.#change();
     this.#removals.addRange(first, last);

@@ -8,7 +8,13 @@
 import { assert } from "../../base/assert.ts";
 import type { Cached } from "../block/block-cache.ts";
 import type { Records } from "../block/single-record.ts";
-import { fieldOffset, type MessageContent, readMicros, readUint64 } from "../log/record.ts";
+import {
+  fieldOffset,
+  type MessageContent,
+  readMicros,
+  readUint64,
+  recordOverhead,
+} from "../log/record.ts";
 
 /** A row's 32-bit words. Sequences and times are relative to the page's first message. */
 const word = {
@@ -39,6 +45,24 @@ const maxSubjectBytes = 255;
 const pageOverhead = 400;
 
 export type RecordBytes = Pick<Records, "bytes" | "view">;
+
+/** Receives messages with consecutive sequences. */
+export interface HeadVisitor {
+  /**
+   * `contentBytes` is the length of the subject, headers and body together. `isShared` means that
+   * other messages refer to the same bytes of the subject, and that these do not change. Returns
+   * false if no further message is wanted.
+   */
+  add(
+    bytes: Uint8Array,
+    subjectStart: number,
+    subjectLength: number,
+    headerLength: number,
+    contentBytes: number,
+    expires: boolean,
+    isShared: boolean,
+  ): boolean;
+}
 
 /** The fields of a record, as log/record.ts defines them. */
 export class RecordHead {
@@ -259,6 +283,47 @@ export class HeadPage implements Cached {
     into.subjectLength = this.#subjects[parts & maxHalf] ?? 0;
     this.wasUsed = true;
     return true;
+  }
+
+  /** The sequence must be from `first` to before `end`. */
+  has(sequence: number): boolean {
+    return sequence >= this.denseFrom || this.#rowOf((sequence - this.first) | 0) >= 0;
+  }
+
+  /**
+   * Visits the heads from `from`, which must not be below `first`. It stops before `below`, and at
+   * a sequence without a head.
+   */
+  visit(from: number, below: number, visitor: HeadVisitor): void {
+    const rows = this.#rows;
+    const subjects = this.#subjects;
+    const rare = this.#rare;
+    const end = (Math.min(below, this.end) - this.first) | 0;
+    let offset = (Math.min(from, this.end) - this.first) | 0;
+    let row = offset < end ? this.#rowOf(offset) | 0 : -1;
+    this.wasUsed = true;
+    while (row >= 0 && offset < end) {
+      const at = Math.imul(row, rowWords);
+      const sequences = (rows[(at + word.sequences) | 0] ?? 0) | 0;
+      const parts = (rows[(at + word.parts) | 0] ?? 0) | 0;
+      const subject = parts & maxHalf;
+      const goesOn =
+        offset >= (sequences & maxHalf) &&
+        visitor.add(
+          subjects,
+          (subject + 1) | 0,
+          (subjects[subject] ?? 0) | 0,
+          (parts >> 16) & maxHalf,
+          ((rows[(at + word.length) | 0] ?? 0) - recordOverhead) | 0,
+          rare !== null && rare[2 * row] !== 0,
+          true,
+        );
+      if (!goesOn) {
+        return;
+      }
+      row = offset === ((sequences >> 16) & maxHalf) ? (row + 1) | 0 : row;
+      offset = (offset + 1) | 0;
+    }
   }
 
   #append(offset: number, time: number, length: number, parts: number, back: number): void {

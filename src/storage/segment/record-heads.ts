@@ -72,6 +72,17 @@ export class RecordHeads {
       : (this.#read?.find(sequence) ?? null);
   }
 
+  /** Returns a page that has the sequence's head. */
+  pageWith(sequence: number): HeadPage | null {
+    const page = this.pageOf(sequence);
+    return page?.has(sequence) === true ? page : (this.#read?.pageWith(sequence) ?? null);
+  }
+
+  /** Returns a sequence below which the writer has kept all heads from `from` on. */
+  endOfWritten(from: number): number {
+    return this.#written?.endOfRange(from) ?? from;
+  }
+
   /** Returns the written or loaded page that spans the sequence. It may have gaps. */
   pageOf(sequence: number): HeadPage | null {
     const loaded = this.#loaded;
@@ -144,7 +155,7 @@ export class RecordHeads {
    */
   prepare(segment: Segment, from: number, salt: bigint): void {
     const { table, blocks, lastSequence } = segment;
-    const keptBelow = this.#written?.endOfRange(from) ?? from;
+    const keptBelow = this.endOfWritten(from);
     const entry = keptBelow > from || table === null ? -1 : table.find(from);
     this.preparedBelow = Math.max(keptBelow, from + 1);
     if (table === null || entry < 0) {
@@ -152,19 +163,32 @@ export class RecordHeads {
     }
     let end = entry + 1 < table.count ? table.firstOf(entry + 1) : lastSequence + 1;
     if (!blocks.has(entry)) {
-      this.#read ??= new HeadPages(this.#deps.cache.heads);
+      const read = this.#readPages();
       if (ReadAhead.suits(segment, 0)) {
         const records = new ReadAhead(this.#deps);
         records.addUncached(segment, table, entry, readAheadBytes, salt, true);
-        end = Math.max(end, this.#read.addAll(records, from));
+        end = Math.max(end, read.addAll(records, from));
       }
     }
     this.preparedBelow = Math.max(this.preparedBelow, end);
   }
 
-  /** Called for a removed message that is not the log's first, such as an overwritten value. */
-  onRemoved(sequence: number): void {
-    this.#written?.onRemoved(sequence);
+  /** Called when the removal of the oldest messages reads their records without `prepare`. */
+  onRead(): void {
+    this.#readPages();
+  }
+
+  #readPages(): HeadPages {
+    this.#read ??= new HeadPages(this.#deps.cache.heads);
+    return this.#read;
+  }
+
+  /**
+   * Called for a removed message that is not the log's first, such as an overwritten value, with
+   * the length of its record.
+   */
+  onRemoved(sequence: number, length: number): void {
+    this.#written?.onRemoved(sequence, length);
   }
 
   forgetBelow(first: number): void {
@@ -224,10 +248,11 @@ class HeadPages {
     return true;
   }
 
-  onRemoved(sequence: number): void {
-    const page = this.pageOf(sequence);
-    if (page?.find(sequence, found) === true) {
-      page.liveBytes -= found.length;
+  onRemoved(sequence: number, length: number): void {
+    const page = this.pageWith(sequence);
+    if (page !== null) {
+      page.wasUsed = true;
+      page.liveBytes -= length;
       this.#removals++;
     }
   }
@@ -261,12 +286,18 @@ class HeadPages {
     return this.pageOf(sequence)?.find(sequence, found) === true ? found : null;
   }
 
+  pageWith(sequence: number): HeadPage | null {
+    const page = this.pageOf(sequence);
+    return page?.has(sequence) === true ? page : null;
+  }
+
   /** Returns a sequence below which all from `from` on have a head. */
   endOfRange(from: number): number {
-    const page = this.pageOf(from);
-    if (page?.find(from, found) !== true) {
+    const page = this.pageWith(from);
+    if (page === null) {
       return from;
     }
+    page.wasUsed = true;
     return from >= page.denseFrom ? page.end : from + 1;
   }
 

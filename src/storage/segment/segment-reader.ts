@@ -20,6 +20,7 @@ import {
 } from "../log/record.ts";
 import { type RecordVisitor, walkRecords } from "../log/record-walk.ts";
 import type { ColdMode } from "./cold-reads.ts";
+import { ReadAhead } from "./read-ahead.ts";
 import { RecordHeads } from "./record-heads.ts";
 import type { Segment } from "./segment.ts";
 import { decodeFooter, footerTailBytes, type SegmentFooter } from "./segment-footer.ts";
@@ -195,6 +196,54 @@ export class SegmentReader {
     }
     this.heads.addLoaded(page);
     return stored.end;
+  }
+
+  /**
+   * Reads the uncached blocks from that of `from` on with one system call, at most up to the last
+   * one before `below`. Returns null if the first must be read by itself. Never throws.
+   */
+  readUncached(segment: Segment, from: number, below: number): ReadAhead | null {
+    const { table } = segment;
+    const entry = table?.find(from) ?? -1;
+    if (table === null || entry < 0 || segment.blocks.has(entry) || !ReadAhead.suits(segment, 0)) {
+      return null;
+    }
+    const records = new ReadAhead(this.#deps);
+    const wantedBytes = table.endOf(table.find(below - 1)) - table.offsetOf(entry);
+    records.addUncached(segment, table, entry, wantedBytes, this.salt);
+    return records;
+  }
+
+  /**
+   * Makes sure that reading some blocks from that of `from` on will not wait for the disk, at most
+   * up to the last one before `below`. Returns the sequence after them. Throws DiskError.
+   */
+  probeBlocks(segment: Segment, from: number, below: number, mode: ColdMode): number {
+    const { cache, coldReads } = this.#deps;
+    const table = this.table(segment, mode);
+    const first = table.find(from);
+    if (first < 0) {
+      return from;
+    }
+    const { scratch } = cache.buffers;
+    const last = table.find(below - 1);
+    const start = table.offsetOf(first);
+    const isCached = segment.blocks.has(first);
+    let next = first + 1;
+    while (
+      next <= last &&
+      segment.blocks.has(next) === isCached &&
+      (isCached || table.endOf(next) - start <= scratch.length)
+    ) {
+      next++;
+    }
+    const length = table.endOf(next - 1) - start;
+    if (length > scratch.length) {
+      this.block(segment, first, mode);
+    } else if (!isCached) {
+      coldReads.read(segment, scratch, length, start, mode);
+    }
+    return next < table.count ? table.firstOf(next) : segment.lastSequence + 1;
   }
 
   /** Evicts a block if it is cached and has no unwritten records. */

@@ -84,7 +84,11 @@ export class Segment {
   noteRemoved(first: number, last: number): void {
     this.tombstones++;
     this.removed ??= new SequenceSet();
-    this.removed.addRange(first, last);
+    if (first === last) {
+      this.removed.add(first);
+    } else {
+      this.removed.addRange(first, last);
+    }
   }
 }
 

@@ -114,6 +114,28 @@ test("short messages have no stored heads", async () => {
   expect(store.loadHeads?.(1000, new MessageView())).toBe(1000);
 });
 
+test("a range of short messages is read many blocks at a time", async () => {
+  const { store, disk } = await filled({}, 100);
+  using file = disk.openFile(segmentsOf({ disk })[0] ?? "", "read");
+  using read = spyOn(Object.getPrototypeOf(file), "read");
+  expect(store.removeBelow(3501)).toBe(3500);
+  expect(read.mock.calls.length).toBeLessThan(12);
+  expect(store.state).toMatchObject({ firstSequence: 3501, messages: 500, bytes: 500 * 139 });
+});
+
+test("a range may contain a multiple of 2^32", async () => {
+  const { store } = stageOf(1, {});
+  const first = 2 ** 32 - 300;
+  for (let sequence = first; sequence < first + 700; sequence++) {
+    store.append(runOfOne(newMessage({ sequence, subject: `s.${sequence % 2}` })));
+  }
+  const end = first + 600;
+  expect(store.removeMatching?.(SubjectFilter.of("*.1"), first, end, () => undefined)).toBe(end);
+  expect(store.removeBelow(end)).toBe(300);
+  expect(store.subjectTotals("s.1")).toEqual({ messages: 50, first: end + 1, last: end + 99 });
+  expect(store.lost).toBeNull();
+});
+
 test("the end of a number of bytes is exact within a segment", async () => {
   const { store } = await filled();
   const ends = [0, 550, 551, 300 * 551 + 550].map((bytes) => store.endOfBytes?.(bytes, count));

@@ -386,6 +386,10 @@ export class FileStore implements MessageStore {
     return this.#records.loadHeads(from, view);
   }
 
+  loadRecords(from: number, below: number, view: MessageView): number {
+    return this.#records.loadRecords(from, below, view);
+  }
+
   endOfBytes(maxBytes: number, below: number): number {
     const isLocal = this.#records.tierOf(this.state.firstSequence) === null;
     return isLocal ? this.#removal.endOfBytes(maxBytes, below) : this.state.firstSequence;
@@ -451,10 +455,15 @@ export class FileStore implements MessageStore {
     if (this.#log.failure !== null || this.tier.active !== null || !this.#removal.takesBatches) {
       return from;
     }
-    const next = this.#removal.removeMatching(filter, start, below, (sequence) => {
+    const beforeRemoval = (sequence: number): void => {
       this.#pins?.beforeRemoval(sequence, sequence + 1);
       onRemoved(sequence);
-    });
+    };
+    let next = start;
+    for (let before = 0; next > before && next < below;) {
+      before = next;
+      next = this.#removal.removeMatching(filter, next, below, beforeRemoval);
+    }
     if (state.firstSequence > firstSequence) {
       this.#log.removeBelow(state.firstSequence);
       this.#log.dropHead();

@@ -134,8 +134,23 @@ export class RecordReader {
   loadHeads(from: number, view: MessageView): number {
     const { list } = this.#log;
     const segment = this.tierOf(from) === null ? list.segmentOf(from) : null;
+    if (segment === null) {
+      return from;
+    }
+    const keptBelow = list.reader.heads.endOfWritten(from);
     try {
-      return segment === null ? from : list.reader.loadHeads(segment, from, view.coldMode);
+      return keptBelow > from ? keptBelow : list.reader.loadHeads(segment, from, view.coldMode);
+    } catch (failure) {
+      throw this.#unreadable(failure, from, view);
+    }
+  }
+
+  /** See `MessageStore.loadRecords`. */
+  loadRecords(from: number, below: number, view: MessageView): number {
+    const { list } = this.#log;
+    const segment = this.tierOf(from) === null ? list.segmentOf(from) : null;
+    try {
+      return segment === null ? from : list.reader.probeBlocks(segment, from, below, view.coldMode);
     } catch (failure) {
       throw this.#unreadable(failure, from, view);
     }

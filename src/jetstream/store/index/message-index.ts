@@ -82,7 +82,8 @@ export class MessageIndex implements StoreIndex {
   #subjects: SubjectTree = new SubjectTree();
   readonly #key: TextBytes = new TextBytes();
   observer: IndexObserver | null = null;
-  onRemoved: ((message: MessageView) => void) | null = null;
+  removedLists: StoreIndex["removedLists"] = null;
+  readonly #removedSubject: TextBytes = new TextBytes();
   unobservedChanges = 0;
   addedSubjects = 0;
   /**
@@ -224,7 +225,11 @@ export class MessageIndex implements StoreIndex {
   ): boolean {
     const { state } = this;
     const { sequence } = view;
-    this.willRemove(view);
+    this.observer?.changed(view.subject, sequence, sequence, -1);
+    if (this.removedLists !== null) {
+      const subject = this.#removedSubject.point(view.bytes, view.subjectStart, view.subjectLength);
+      appendToEach(this.removedLists(subject), sequence);
+    }
     this.#uncount(view.bytes, view, 1, sequence, sequence, previous, next);
     if (this.recount?.isPresent(sequence)) {
       this.recount.removed(view, cost, previous, next);
@@ -238,31 +243,21 @@ export class MessageIndex implements StoreIndex {
     return this.#leaveGap(sequence);
   }
 
-  /** Whether `willRemove` has anything to report. */
-  get reportsRemovals(): boolean {
-    return this.observer !== null || this.onRemoved !== null;
-  }
-
-  /** Reports a message that is about to be removed. `removed` does that itself. */
-  willRemove(view: MessageView): void {
-    this.observer?.changed(view.subject, view.sequence, view.sequence, -1);
-    this.onRemoved?.(view);
-  }
-
   /** False while the subject totals include lost messages, or are being counted again. */
   get takesBatches(): boolean {
     return this.recount === null && this.miscounted.size === 0;
   }
 
   /**
-   * Removes the messages of a batch, each of which `willRemove` has reported. `nextAfter` returns
-   * the next message on the subject of a removed one. If the first message has changed,
-   * `setFirstTime` must be called before the state is read.
+   * Removes the messages of a batch. `nextAfter` returns the next message on the subject of a
+   * removed one. If the first message has changed, `setFirstTime` must be called before the state
+   * is read.
    */
   removedBatch(batch: RemovalBatch, nextAfter?: (sequence: number) => number): void {
     const { state } = this;
     const { size, bytes } = batch;
     assert(size > 0 && this.takesBatches, "the index cannot remove this batch");
+    this.#reportBatch(batch);
     batch.eachRun((run) => {
       const next = nextAfter?.(run.last) ?? unknownNeighbour;
       this.#uncount(bytes, run, run.count, run.first, run.last, unknownNeighbour, next);
@@ -273,9 +268,12 @@ export class MessageIndex implements StoreIndex {
       state.messages -= size;
       this.removedBelow(last + 1);
     } else {
+      const isTagged = this.#tagged.some((set) => set.size > 0);
       for (let position = 0; position < size; position++) {
         const sequence = batch.sequenceAt(position);
-        this.#untag(sequence);
+        if (isTagged) {
+          this.#untag(sequence);
+        }
         state.messages--;
         this.#leaveGap(sequence);
       }
@@ -285,11 +283,30 @@ export class MessageIndex implements StoreIndex {
     }
   }
 
+  #reportBatch(batch: RemovalBatch): void {
+    const { removedLists } = this;
+    const subject = this.#removedSubject;
+    for (let position = 0; position < batch.size && this.observer !== null; position++) {
+      const sequence = batch.sequenceAt(position);
+      this.observer.changed(batch.pointAtSubject(position, subject).text, sequence, sequence, -1);
+    }
+    if (removedLists === null) {
+      return;
+    }
+    const bySubject = new Array<readonly number[][] | null>(batch.subjectCount).fill(null);
+    for (let position = 0; position < batch.size; position++) {
+      const number = batch.subjectNumberAt(position);
+      const lists = bySubject[number] ?? removedLists(batch.pointAtSubject(position, subject));
+      bySubject[number] = lists;
+      appendToEach(lists, batch.sequenceAt(position));
+    }
+  }
+
   /**
    * Whether unfinished work follows each removed message, so that `uncountBelow` must not be used.
    */
   get isObserved(): boolean {
-    return (this.observer?.size ?? 0) > 0 || this.onRemoved !== null || this.recount !== null;
+    return (this.observer?.size ?? 0) > 0 || this.removedLists !== null || this.recount !== null;
   }
 
   /**
@@ -800,6 +817,12 @@ export class MessageIndex implements StoreIndex {
         visit(entry, { text: literal });
       }
     }
+  }
+}
+
+function appendToEach(lists: readonly number[][], sequence: number): void {
+  for (let at = 0; at < lists.length; at++) {
+    lists[at]?.push(sequence);
   }
 }
 

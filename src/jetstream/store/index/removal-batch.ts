@@ -1,6 +1,9 @@
 // Collects the messages of a range that are removed together, and groups them by subject. The index
 // then updates each subject once, and a filter is compared with each subject once.
 
+import type { TextBytes } from "../../../base/text-bytes.ts";
+import type { HeadVisitor } from "../../../storage/segment/head-page.ts";
+import { type CostKind, messageCost } from "../message-cost.ts";
 import type { SubjectFilter } from "../subject-filter.ts";
 
 /** The most messages that one batch examines. */
@@ -21,14 +24,6 @@ const subjectWords = 6;
 /** The count of a subject that does not match. */
 const unwanted = -1;
 
-export interface BatchedMessage {
-  readonly sequence: number;
-  readonly expiresMicros: number;
-  readonly bytes: Uint8Array;
-  readonly subjectStart: number;
-  readonly subjectLength: number;
-}
-
 /** A subject's messages in the batch. It has no others from `first` to `last`. */
 export class SubjectRun {
   subjectStart = 0;
@@ -40,11 +35,14 @@ export class SubjectRun {
 
 let shared: RemovalBatch | null = null;
 
-export class RemovalBatch {
+export class RemovalBatch implements HeadVisitor {
   /** The number of messages to remove. */
   size = 0;
   /** The number of those that have a TTL. */
   expiring = 0;
+  /** Their total cost, and the total length of their subjects, headers and bodies. */
+  totalCost = 0;
+  contentBytes = 0;
   /** The subjects, one after the other. */
   readonly bytes: Uint8Array = new Uint8Array(maxSubjectBytes + longestSubjectBytes);
   /** An open hash table with the offsets in `#subjects` plus one. */
@@ -52,62 +50,62 @@ export class RemovalBatch {
   readonly #subjects: Int32Array = new Int32Array(maxBatchMessages * subjectWords);
   readonly #offsets: Int32Array = new Int32Array(maxBatchMessages);
   readonly #costs: Int32Array = new Int32Array(maxBatchMessages);
-  readonly #lengths: Int32Array = new Int32Array(maxBatchMessages);
+  readonly #contents: Int32Array = new Int32Array(maxBatchMessages);
+  /** The offset of each message's subject in `#subjects`. */
+  readonly #owners: Int32Array = new Int32Array(maxBatchMessages);
   /** Pairs of a subject's start in `#sharedBytes` and the offset of its words. */
   readonly #recent: Int32Array = new Int32Array(2 * (recentMask + 1));
   #sharedBytes: Uint8Array | null = null;
   readonly #run: SubjectRun = new SubjectRun();
   #matcher: SubjectFilter | null = null;
+  #cost: CostKind = "file";
   #from = 0;
-  #examined = 0;
+  /** The offset of the next message's sequence. */
+  #offset = 0;
+  /** The number of further messages that the batch can examine. */
+  #room = 0;
   #collisions = 0;
   #subjectsEnd = 0;
   #bytesEnd = 0;
 
   /** All stores share one batch, which is valid until the next call. Null matches all subjects. */
-  static begin(from: number, matcher: SubjectFilter | null): RemovalBatch {
+  static begin(from: number, matcher: SubjectFilter | null, cost: CostKind): RemovalBatch {
     shared ??= new RemovalBatch();
-    shared.#reset(from, matcher);
+    shared.#reset(from, matcher, cost);
     return shared;
   }
 
   get isFull(): boolean {
-    return (
-      this.#examined === maxBatchMessages ||
-      this.#bytesEnd > maxSubjectBytes ||
-      this.#collisions > maxCollisions
-    );
+    return this.#room <= 0;
   }
 
-  /**
-   * Must be called for every message of the range, in order. Returns whether the message is to be
-   * removed. `isShared` means that other messages refer to the same bytes of the subject, as in a
-   * page of heads, and that these do not change.
-   */
-  add(message: BatchedMessage, cost: number, recordLength = 0, isShared = false): boolean {
-    const { sequence, expiresMicros, bytes, subjectStart, subjectLength } = message;
-    const subjects = this.#subjects;
+  /** The sequence of the next message to add. It advances with each, and is set after a gap. */
+  get next(): number {
+    return this.#from + this.#offset;
+  }
+
+  set next(sequence: number) {
+    this.#offset = (sequence - this.#from) | 0;
+  }
+
+  /** Must be called for every message of the range, in order. See `HeadVisitor`. */
+  add(
+    bytes: Uint8Array,
+    subjectStart: number,
+    subjectLength: number,
+    headerLength: number,
+    contentBytes: number,
+    expires: boolean,
+    isShared: boolean,
+  ): boolean {
     const at = isShared
       ? this.#sharedSubjectAt(bytes, subjectStart | 0, subjectLength | 0)
       : this.#subjectAt(bytes, subjectStart | 0, subjectLength | 0);
-    const count = (subjects[at + word.count] ?? 0) | 0;
-    this.#examined++;
-    if (count === unwanted) {
-      return false;
+    if (this.#subjects[(at + word.count) | 0] !== unwanted) {
+      this.#addMatch(at | 0, headerLength | 0, contentBytes | 0, expires);
     }
-    const offset = (sequence - this.#from) | 0;
-    if (count === 0) {
-      subjects[at + word.first] = offset;
-    }
-    subjects[at + word.last] = offset;
-    subjects[at + word.count] = count + 1;
-    this.#costs[this.size] = cost;
-    this.#lengths[this.size] = recordLength;
-    this.#offsets[this.size++] = offset;
-    if (expiresMicros > 0) {
-      this.expiring++;
-    }
-    return true;
+    this.#offset++;
+    return --this.#room > 0;
   }
 
   /** Returns the sequence of a message to remove. They are in ascending order. */
@@ -115,16 +113,27 @@ export class RemovalBatch {
     return this.#from + (this.#offsets[position] ?? 0);
   }
 
-  lengthAt(position: number): number {
-    return this.#lengths[position] ?? 0;
+  costAt(position: number): number {
+    return this.#costs[position] ?? 0;
   }
 
-  get totalCost(): number {
-    return sumOf(this.#costs, this.size);
+  contentBytesAt(position: number): number {
+    return this.#contents[position] ?? 0;
   }
 
-  get totalLength(): number {
-    return sumOf(this.#lengths, this.size);
+  /** Numbers the batch's subjects from 0. */
+  subjectNumberAt(position: number): number {
+    return ((this.#owners[position] ?? 0) / subjectWords) | 0;
+  }
+
+  get subjectCount(): number {
+    return this.#subjectsEnd / subjectWords;
+  }
+
+  pointAtSubject(position: number, into: TextBytes): TextBytes {
+    const at = this.#owners[position] ?? 0;
+    const subjects = this.#subjects;
+    return into.point(this.bytes, subjects[at + word.start] ?? 0, subjects[at + word.length] ?? 0);
   }
 
   /** Visits the subjects that have messages to remove. The run is valid during the call. */
@@ -142,19 +151,45 @@ export class RemovalBatch {
     }
   }
 
-  #reset(from: number, matcher: SubjectFilter | null): void {
+  #reset(from: number, matcher: SubjectFilter | null, cost: CostKind): void {
     for (let at = 0; at < this.#subjectsEnd; at += subjectWords) {
       this.#table[this.#subjects[at + word.position] ?? 0] = 0;
     }
     this.#matcher = matcher;
     this.#sharedBytes = null;
     this.#from = from;
-    this.#examined = 0;
+    this.#cost = cost;
+    this.#offset = 0;
+    this.#room = maxBatchMessages;
     this.#collisions = 0;
     this.#subjectsEnd = 0;
     this.#bytesEnd = 0;
     this.size = 0;
     this.expiring = 0;
+    this.totalCost = 0;
+    this.contentBytes = 0;
+  }
+
+  #addMatch(at: number, headerLength: number, contentBytes: number, expires: boolean): void {
+    const subjects = this.#subjects;
+    const count = (subjects[(at + word.count) | 0] ?? 0) | 0;
+    const offset = this.#offset | 0;
+    const position = this.size++ | 0;
+    const cost = messageCost(this.#cost, 0, headerLength, (contentBytes - headerLength) | 0) | 0;
+    if (count === 0) {
+      subjects[(at + word.first) | 0] = offset;
+    }
+    subjects[(at + word.last) | 0] = offset;
+    subjects[(at + word.count) | 0] = count + 1;
+    this.#offsets[position] = offset;
+    this.#owners[position] = at;
+    this.#costs[position] = cost;
+    this.#contents[position] = contentBytes;
+    this.totalCost += cost;
+    this.contentBytes += contentBytes;
+    if (expires) {
+      this.expiring++;
+    }
   }
 
   /** Like `#subjectAt`, but hashes each shared subject once. */
@@ -193,15 +228,18 @@ export class RemovalBatch {
         return at;
       }
       position = (position + 1) & tableMask;
-      this.#collisions++;
+      if (++this.#collisions > maxCollisions) {
+        this.#room = 0;
+      }
     }
     return this.#addSubject(bytes, start, length, position);
   }
 
   #addSubject(bytes: Uint8Array, start: number, length: number, position: number): number {
-    const [subjects, own] = [this.#subjects, this.bytes];
-    const at = this.#subjectsEnd;
-    const copyStart = this.#bytesEnd;
+    const subjects = this.#subjects;
+    const own = this.bytes;
+    const at = this.#subjectsEnd | 0;
+    const copyStart = this.#bytesEnd | 0;
     for (let index = 0; index < length; index++) {
       own[(copyStart + index) | 0] = bytes[(start + index) | 0] ?? 0;
     }
@@ -213,14 +251,9 @@ export class RemovalBatch {
     this.#table[position] = at + 1;
     this.#subjectsEnd += subjectWords;
     this.#bytesEnd += length;
+    if (this.#bytesEnd > maxSubjectBytes) {
+      this.#room = 0;
+    }
     return at;
   }
-}
-
-function sumOf(numbers: Int32Array, count: number): number {
-  let sum = 0;
-  for (let at = 0; at < count; at++) {
-    sum += numbers[at] ?? 0;
-  }
-  return sum;
 }

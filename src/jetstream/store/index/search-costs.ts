@@ -13,6 +13,8 @@ export const maxStepNodes = 1024;
 export const linkCost = 32;
 /** A record costs one more unit for each such amount of bytes, because a scan reads them too. */
 const bytesPerUnit = 1024;
+/** At least one of this many sequences of a dense range has a message. */
+const denseRangeShare = 8;
 
 export function recordCost({ headerLength, bodyLength }: MessageView): number {
   return 1 + Math.floor((headerLength + bodyLength) / bytesPerUnit);
@@ -37,4 +39,13 @@ export function endOfRange(
     length *= 2;
   }
   return Math.min(limit, from + length);
+}
+
+/** Whether a range has few enough gaps to be read as a whole, including the removed records. */
+export function isDenseRange(
+  index: Pick<MessageStore["index"], "countBetween">,
+  from: number,
+  below: number,
+): boolean {
+  return index.countBetween(from, below - 1) * denseRangeShare >= below - from;
 }

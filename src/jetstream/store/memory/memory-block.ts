@@ -13,6 +13,7 @@ import { assert } from "../../../base/assert.ts";
 import type { CopyBytes } from "../../../base/bytes.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import type { MessageContent } from "../../../storage/log/record.ts";
+import type { RemovalBatch } from "../index/removal-batch.ts";
 import type {} from "../message-store.ts";
 import type { MessageView } from "../message-view.ts";
 import { isOfSlab } from "./block-slabs.ts";
@@ -180,6 +181,42 @@ export class MemoryBlock {
     into.bodyLength = words[at + 4] ?? 0;
   }
 
+  /** Adds the messages from `batch.next` to before `below`, or as many as the batch takes. */
+  addTo(batch: RemovalBatch, below: number): void {
+    const words = this.#words;
+    const bytes = this.#bytes;
+    const offsets = this.#offsets;
+    const distances = this.#distances;
+    const end = this.#indexFrom(below) | 0;
+    let expected = -1;
+    for (let index = this.#indexFrom(batch.next) | 0; index < end; index++) {
+      const at = (offsets[index] ?? noOffset) | 0;
+      if (at < 0) {
+        continue;
+      }
+      const slot = distances === null ? index : (distances[index] ?? 0);
+      if (slot !== expected) {
+        batch.next = this.first + slot;
+      }
+      expected = slot + 1;
+      const expires = ((words[at + 3] ?? 0) | 0) < 0;
+      const lengths = (words[at + 5] ?? 0) | 0;
+      const subjectLength = lengths & maxUint16;
+      const headerLength = (lengths >> 16) & maxUint16;
+      const start = (at + fixedWords + (expires ? expiryWords : 0)) << 2;
+      const content = (subjectLength + headerLength + ((words[at + 4] ?? 0) | 0)) | 0;
+      if (!batch.add(bytes, start, subjectLength, headerLength, content, expires, false)) {
+        return;
+      }
+    }
+  }
+
+  /** Returns the position in `#offsets` of the first sequence from this one on. */
+  #indexFrom(sequence: number): number {
+    const slot = Math.max(0, sequence - this.first);
+    return this.#distances === null ? Math.min(slot, this.#count) : this.#sparseIndex(slot);
+  }
+
   /**
    * The distance to the previous message with the same subject: 0 if there is none, `farAway` if
    * unknown.
@@ -211,6 +248,20 @@ export class MemoryBlock {
     this.#offsets[index] = noOffset;
     this.#deadWords += size;
     this.#live--;
+  }
+
+  /** Removes the records from `from` to before `below`. */
+  dropRange(from: number, below: number): void {
+    const offsets = this.#offsets;
+    const end = this.#indexFrom(below) | 0;
+    for (let index = this.#indexFrom(from) | 0; index < end; index++) {
+      const at = (offsets[index] ?? noOffset) | 0;
+      if (at >= 0) {
+        this.#deadWords += this.#sizeAt(at);
+        this.#live--;
+        offsets[index] = noOffset;
+      }
+    }
   }
 
   /**

@@ -72,7 +72,28 @@ export class MemoryBlocks {
     const at = block?.find(sequence) ?? -1;
     assert(block !== null && at >= 0, "the message to drop has no record");
     block.drop(sequence, at, erases);
-    const index = this.#hint;
+    this.#shrink(this.#hint, block, firstPresent);
+  }
+
+  /** Removes the store's oldest records, which begin with `from`. */
+  dropBelow(from: number, firstPresent: number): void {
+    const blocks = this.#blocks;
+    let count = 0;
+    while ((blocks[count]?.end ?? Number.POSITIVE_INFINITY) <= firstPresent) {
+      count++;
+    }
+    for (const { words } of count === 0 ? [] : blocks.splice(0, count)) {
+      this.#slabs.leave(words);
+    }
+    this.#hint = 0;
+    const block = blocks[0];
+    if (block !== undefined) {
+      block.dropRange(from, firstPresent);
+      this.#shrink(0, block, firstPresent);
+    }
+  }
+
+  #shrink(index: number, block: MemoryBlock, firstPresent: number): void {
     if (block.live === 0) {
       this.#blocks.splice(index, 1);
       this.#slabs.leave(block.words);

@@ -2,6 +2,7 @@
 // store's creator calls `settle`. There is no object per message: records are packed in blocks, and
 // those of one subject are linked to each other.
 
+import { assert } from "../../../base/assert.ts";
 import { type CopyBytes, copyBytes } from "../../../base/bytes.ts";
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
 import { atOnce } from "../../../base/gradual.ts";
@@ -298,12 +299,11 @@ export class MemoryStore implements MessageStore {
     const [view, blocks] = [this.#own, this.#blocks];
     const from = index.state.firstSequence;
     const end = Math.min(below, from + maxBatchSpan);
-    const batch = RemovalBatch.begin(from, null);
-    const { cost: kind } = this.#options;
-    for (let at = from; at < end && !batch.isFull; at = index.nextPresent(at + 1)) {
-      this.describePresent(at, view);
-      batch.add(view, messageCost(kind, view.subjectLength, view.headerLength, view.bodyLength));
-      index.willRemove(view);
+    const batch = RemovalBatch.begin(from, null, this.#options.cost);
+    for (let at = from; at < end && !batch.isFull; at = index.nextPresent(batch.next)) {
+      batch.next = at;
+      blocks.blockOf(at)?.addTo(batch, end);
+      assert(batch.next > at, "the message to remove has no record");
     }
     index.removedBatch(batch, (sequence) => {
       const block = blocks.blockOf(sequence);
@@ -313,10 +313,7 @@ export class MemoryStore implements MessageStore {
       return next;
     });
     const { firstSequence, messages } = index.state;
-    for (let position = 0; position < batch.size; position++) {
-      const next = position + 1 < batch.size ? batch.sequenceAt(position + 1) : firstSequence;
-      blocks.drop(batch.sequenceAt(position), false, next);
-    }
+    blocks.dropBelow(from, firstSequence);
     if (messages > 0) {
       this.describePresent(firstSequence, view);
       index.setFirstTime(view.timeMicros, view.restNanos);

@@ -6,7 +6,7 @@ import { firstWhere } from "../../../base/lists.ts";
 import { blockBytes } from "../../../storage/block/block.ts";
 import { recordOverhead } from "../../../storage/log/record.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
-import { linkCost, maxStepCost } from "../../store/index/search-costs.ts";
+import { isDenseRange, linkCost, maxStepCost } from "../../store/index/search-costs.ts";
 import { largestJump, type MessageStore } from "../../store/message-store.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { coldSequence } from "../../store/unreadable.ts";
@@ -111,8 +111,8 @@ export function* cutBehind(
 }
 
 /**
- * Loads the range's stored heads, or else reads about one message of each block, so that its
- * removal will not wait for the disk. It pauses only at cold records.
+ * Loads the range's heads or else its records, so that its removal will not wait for the disk. Of
+ * a sparse range, it reads about one message of each block. It pauses only at cold records.
  */
 export function* loadRange(store: MessageStore, from: number, below: number): Gradual<void> {
   if (store.removalLoads === undefined) {
@@ -120,9 +120,13 @@ export function* loadRange(store: MessageStore, from: number, below: number): Gr
   }
   const { bytes, messages } = store.state;
   const view = store.search.stepView;
+  const isDense = isDenseRange(store.index, from, below);
   for (let next = from; next < below;) {
     try {
-      const loadedBelow = store.loadHeads?.(next, view) ?? next;
+      let loadedBelow = store.loadHeads?.(next, view) ?? next;
+      if (loadedBelow <= next && isDense) {
+        loadedBelow = store.loadRecords?.(next, below, view) ?? next;
+      }
       if (loadedBelow > next) {
         next = loadedBelow;
         continue;
@@ -142,7 +146,7 @@ export function* loadRange(store: MessageStore, from: number, below: number): Gr
   }
 }
 
-/** Returns whether the sequence has a stored head. It pauses only while that is being loaded. */
+/** Returns whether the sequence has a head. It pauses only while that is being loaded. */
 export function* hasStoredHead(store: MessageStore, sequence: number): Gradual<boolean> {
   const view = store.search.stepView;
   for (;;) {

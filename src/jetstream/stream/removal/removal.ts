@@ -207,20 +207,15 @@ export class Removal {
     }
     const { index } = this.#store;
     const removed = new Map<FilterGroup, number[]>();
-    const subject = new TextBytes();
-    index.onRemoved = ({ sequence, bytes, subjectStart, subjectLength }): void => {
-      for (const group of this.#groups.matchingBytes(
-        subject.point(bytes, subjectStart, subjectLength),
-      )) {
-        if (removed.get(group)?.push(sequence) === undefined) {
-          removed.set(group, [sequence]);
-        }
-      }
-    };
+    const byGroups = new Map<readonly FilterGroup[], number[][]>();
+    const listsOf = (groups: readonly FilterGroup[]): number[][] =>
+      groups.map((group) => removed.getOrInsertComputed(group, () => []));
+    index.removedLists = (subject): readonly number[][] =>
+      byGroups.getOrInsertComputed(this.#groups.matchingBytes(subject), listsOf);
     try {
       return remove();
     } finally {
-      index.onRemoved = null;
+      index.removedLists = null;
       for (const [{ listeners }, sequences] of removed) {
         sequences.sort((one, other) => one - other);
         for (const { backlog } of listeners) {
