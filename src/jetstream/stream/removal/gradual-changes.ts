@@ -24,19 +24,21 @@ const ttlCost = 28;
 
 /**
  * The messages of a range that one step has the store remove in batches. `isPrefix` means that all
- * of the stream's oldest messages are removed, which is cheapest.
+ * of the stream's oldest messages are removed, which is cheapest. `matchShare` is the share of the
+ * range that is expected to be removed.
  */
 export function rangeMessages(
   state: StoreState,
   { allowMessageTtl }: { readonly allowMessageTtl: boolean },
   listenerCount: number,
   isPrefix: boolean,
+  matchShare = 1,
 ): number {
   const cost =
     averageRecordCost(state) +
     listenerCount / 4 +
     (allowMessageTtl ? ttlCost : 0) +
-    (isPrefix && state.subjects <= maxStepCost ? 0 : scatteredCost);
+    (isPrefix && state.subjects <= maxStepCost ? 0 : scatteredCost * matchShare);
   return Math.max(maxRemovalsPerStep, Math.floor(maxBatchMessages / cost));
 }
 

@@ -51,9 +51,15 @@ const baseEntryCost = 32;
 const loggingCost = 32;
 /**
  * While at least one of this many sequences matches, the leader proposes whole ranges without
- * searching them first. Gaps count, because the store also passes over removed records.
+ * searching them first. Gaps count, because the store also passes over removed records. The second
+ * number applies to a file store's records under 1 KiB.
  */
 const denseShare = 16;
+const smallDenseShare = 64;
+/** A window with fewer matches says little about the rest of the stream. */
+const minSampledMatches = 8;
+/** Up to this many subjects, the matches are counted first, which takes a few steps at most. */
+const maxCountedSubjects = 8192;
 /**
  * The same share for ranges with stored heads. Passing this many heads costs as much as reading the
  * block of one match.
@@ -207,11 +213,15 @@ class WidePurge {
   readonly #request: PurgeRequest;
   readonly #target: RemovalTarget;
   readonly #entryCost: number;
+  /** Whether the request has a sequence, so that a count of all matches says little. */
+  readonly #hasBoundary: boolean;
   /**
    * Whether many of the last range's messages have matched, or stored heads make that irrelevant.
    */
   #isDense = false;
   #usesHeads = false;
+  /** The share of the next messages that is expected to match. */
+  #matchShare = 1;
   #cachedMatches: Disposable | null = null;
   #steps: Gradual<void> | null = null;
   #hasProposed = false;
@@ -230,6 +240,7 @@ class WidePurge {
     this.#wanted = wanted;
     this.#target = target;
     this.#entryCost = baseEntryCost + listenerCount;
+    this.#hasBoundary = sequence > 0;
     this.#request = { ...request, sequence: below };
   }
 
@@ -335,23 +346,38 @@ class WidePurge {
     }
   }
 
-  /** Passing the stream's stored heads may cost less than listing and reading the matches. */
+  /** Passing the stream's heads or records may cost less than listing and reading the matches. */
   *#chooseSearch(): Gradual<void> {
     const [store, wanted] = [this.#store, this.#wanted];
-    const { firstSequence, lastSequence, messages } = store.state;
-    this.#usesHeads =
-      !wanted.isAll &&
-      (yield* hasStoredHead(store, Math.floor((firstSequence + lastSequence) / 2))) &&
-      (yield* store.search.count(wanted, 1)) * headsShare >= messages;
-    if (!this.#usesHeads || this.#request.keep > 0) {
+    if (wanted.isAll) {
+      return;
+    }
+    const { firstSequence, lastSequence, messages, subjects } = store.state;
+    const hasHeads = yield* hasStoredHead(store, Math.floor((firstSequence + lastSequence) / 2));
+    const isLocal = firstSequence >= (store.tier?.firstLocalSequence ?? 0);
+    if (hasHeads || (!this.#hasBoundary && isLocal && subjects <= maxCountedSubjects)) {
+      const matches = yield* store.search.count(wanted, 1);
+      this.#expectMatches(matches, messages, lastSequence + 1 - firstSequence);
+      this.#usesHeads = hasHeads && matches * headsShare >= messages;
+    }
+    if (!(this.#usesHeads || this.#isDense) || this.#request.keep > 0) {
       yield* this.#cacheMatches();
     }
+  }
+
+  /** Takes a part of the stream with these numbers as a sample of the next one. */
+  #expectMatches(matches: number, messages: number, sequences: number): void {
+    const { removeMatching, state } = this.#store;
+    const isPassCheap = removeMatching !== undefined && averageRecordCost(state) === 1;
+    const share = isPassCheap ? smallDenseShare : denseShare;
+    this.#isDense = matches >= minSampledMatches && matches * share >= sequences;
+    this.#matchShare = Math.min(1, matches / Math.max(1, messages));
   }
 
   /** Returns the next match, or the next message if the ranges need no search. */
   *#nextStart(from: number, limit: number): Gradual<number> {
     this.#isDense ||= this.#usesHeads;
-    return this.#usesHeads
+    return this.#usesHeads || (this.#isDense && this.#hasProposed)
       ? this.#store.nextPresent(from)
       : yield* this.#store.search.seekNext(this.#wanted, from, limit - 1);
   }
@@ -376,8 +402,9 @@ class WidePurge {
         return;
       }
       if (wanted.isAll || this.#isDense) {
-        next = yield* this.#proposeRange(propose, from, limit);
-        changes.countRange(this.#rangeMessages);
+        const messages = this.#rangeMessages;
+        next = yield* this.#proposeRange(propose, from, messages, limit);
+        changes.countRange(messages);
         yield;
         [removalsLeft, costBefore, followerCost] = [maxRemovalsPerStep, store.search.cost, 0];
         continue;
@@ -387,10 +414,10 @@ class WidePurge {
       const cut = yield* this.#search(
         cutBehind(store, wanted, from, removalsLeft, end, this.#maxSkipped),
       );
-      followerCost += this.#proposeCut(propose, cut);
-      this.#isDense = cut.messages >= denseShare && cut.messages * denseShare >= end - from;
       removalsLeft -= cut.messages;
       next = removalsLeft === 0 ? cut.below : end;
+      this.#expectMatches(cut.messages, store.index.countBetween(from, next - 1), next - from);
+      followerCost += this.#proposeCut(propose, cut);
       // Each further step would cost another sync.
       let isSpent = removalsLeft === 0 || store.search.cost - costBefore >= maxWindowCost;
       if (!isSpent && this.#isReplicated && followerCost >= maxWindowCost) {
@@ -407,14 +434,15 @@ class WidePurge {
   }
 
   /** Proposes the removal of the matches among one step's worth of messages. Returns their end. */
-  *#proposeRange(propose: Propose, from: number, limit: number): Gradual<number> {
+  *#proposeRange(propose: Propose, from: number, max: number, limit: number): Gradual<number> {
     const store = this.#store;
     const end = Math.min(limit, store.state.lastSequence + 1);
-    const below = endOfRange(store, from, this.#rangeMessages, end);
+    const below = endOfRange(store, from, max, end);
+    const messages = store.index.countBetween(from, below - 1);
     yield* this.#search(loadRange(store, from, below));
     this.#hasProposed = true;
     propose({ kind: "clear", filter: this.#filter, from, below }, (removed) => {
-      this.#isDense = removed !== "unavailable" && removed * denseShare >= below - from;
+      this.#expectMatches(removed === "unavailable" ? 0 : removed, messages, below - from);
       this.#onCleared(removed);
     });
     return below;
@@ -422,7 +450,8 @@ class WidePurge {
 
   get #rangeMessages(): number {
     const { store, config, listenerCount } = this.#target;
-    return rangeMessages(store.state, config, listenerCount, this.#wanted.isAll);
+    const { isAll } = this.#wanted;
+    return rangeMessages(store.state, config, listenerCount, isAll, isAll ? 1 : this.#matchShare);
   }
 
   /**
