@@ -16,3 +16,8 @@ export const bigNanosPerSecond = 1_000_000_000n;
 export function nanosOfMillis(millis: number): number {
   return Math.round(millis * nanosPerMilli);
 }
+
+/** Rounds toward zero. A time since 1970 is exact as a number of microseconds. */
+export function microsOfNanos(nanos: bigint): number {
+  return Number(nanos / bigNanosPerMicro);
+}

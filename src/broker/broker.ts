@@ -25,7 +25,7 @@ import type { Connection, ConnectionDeps } from "./connection/connection.ts";
 import { logClosing } from "./connection/connection-label.ts";
 import { ConnectionOpener, ignoringHandlers } from "./connection/connection-opener.ts";
 import type { ConnectionOrigin } from "./connection/connection-origin.ts";
-import { closedRecordOf, wallNanos } from "./connection/connection-record.ts";
+import { closedRecordOf, wallMicros } from "./connection/connection-record.ts";
 import { type ConnectionListener, ConnectionRegistry } from "./connection/connection-registry.ts";
 import { DeadlineWheel } from "./connection/deadline-wheel.ts";
 import { FlushList } from "./connection/flush-list.ts";
@@ -575,8 +575,8 @@ export class Broker {
     this.interests.forgetLink(connection.slot);
     const client = this.connections.clientAt(connection.slot);
     if (opened.session.kind === "leafnode") {
-      const stopNanos = wallNanos(this.#deps.clock.wallMillis());
-      this.connections.keepClosed(closedRecordOf(opened.session.record(), [], stopNanos, reason));
+      const stopMicros = wallMicros(this.#deps.clock.wallMillis());
+      this.connections.keepClosed(closedRecordOf(opened.session.record(), [], stopMicros, reason));
     }
     const onClientClosed = client && this.clients.onClosing(client, reason);
     return () => {

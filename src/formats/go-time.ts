@@ -3,7 +3,13 @@
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
-import { bigNanosPerSecond } from "../base/time-units.ts";
+import {
+  bigNanosPerMicro,
+  bigNanosPerSecond,
+  microsOfNanos,
+  microsPerSecond,
+  nanosPerMicro,
+} from "../base/time-units.ts";
 import { writeDigits } from "./digits.ts";
 import { goQuote } from "./go-quote.ts";
 
@@ -60,6 +66,20 @@ export function goTime(anyNanos: bigint): string {
     seconds -= 1;
     fraction += 1_000_000_000;
   }
+  return timeText(seconds, fraction);
+}
+
+/** Like `goTime`, for microseconds and the nanoseconds after them. Usual times need no bigint. */
+export function goTimeOfMicros(micros: number, restNanos = 0): string {
+  if (micros < 0 || !Number.isSafeInteger(micros) || restNanos < 0 || restNanos >= nanosPerMicro) {
+    return goTime(BigInt(micros) * bigNanosPerMicro + BigInt(restNanos));
+  }
+  const seconds = Math.floor(micros / microsPerSecond);
+  return timeText(seconds, (micros - seconds * microsPerSecond) * nanosPerMicro + restNanos);
+}
+
+/** `fraction` is in nanoseconds. */
+function timeText(seconds: number, fraction: number): string {
   const day = Math.floor(seconds / secondsPerDay);
   // With 32-bit integers, a remainder needs no function call.
   const ofDay = (seconds - day * secondsPerDay) | 0;
@@ -132,7 +152,11 @@ export function goDuration(nanos: number): string {
 
 /** Formats an uptime in whole seconds, using days and years where needed: "3d4h5m6s", "0s". */
 export function goUptime(nanos: bigint): string {
-  const seconds = nanos > 0n ? Number(nanos / bigNanosPerSecond) : 0;
+  return goUptimeOfMicros(microsOfNanos(nanos));
+}
+
+export function goUptimeOfMicros(micros: number): string {
+  const seconds = micros > 0 ? Math.floor(micros / microsPerSecond) : 0;
   const minutes = Math.floor(seconds / 60);
   const last = secondTexts[seconds - minutes * 60] ?? "0s";
   if (minutes === 0) {

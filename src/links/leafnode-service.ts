@@ -6,6 +6,7 @@ import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { AuthRefusal } from "../auth/auth-result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
+import { microsOfNanos } from "../base/time-units.ts";
 import { Timer } from "../base/timer.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
@@ -147,7 +148,14 @@ export class LeafnodeService {
         new AccountHashes(server.host.crypto).inSubjects(subjects, hashed),
       joined: (session) => server.onJoined(session.record()),
       left: (session, reason) =>
-        server.onLeft(closedRecordOf(session.record(), [], server.host.clock.wallNanos(), reason)),
+        server.onLeft(
+          closedRecordOf(
+            session.record(),
+            [],
+            microsOfNanos(server.host.clock.wallNanos()),
+            reason,
+          ),
+        ),
     };
   }
 

@@ -1,13 +1,14 @@
 // Publishes system events for client connects, disconnects and authentication failures, and for
 // this server's lame duck mode and shutdown.
 
+import { microsOfNanos } from "../base/time-units.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
 } from "../broker/connection/connection-record.ts";
 import type { ConnectionListener } from "../broker/connection/connection-registry.ts";
 import { goJson, omitEmpty } from "../formats/go-json.ts";
-import { goTime } from "../formats/go-time.ts";
+import { goTimeOfMicros } from "../formats/go-time.ts";
 import { accountField } from "../protocol/account-field.ts";
 import { type AccountCounts, countOf } from "./account-counts.ts";
 import type { SystemParts } from "./replies.ts";
@@ -41,7 +42,7 @@ export class SystemEvents implements ConnectionListener {
     counts.announceChange(connection.account);
     const subject = `$SYS.ACCOUNT.${accountField(connection.account)}.CONNECT`;
     if (channel.hasInterest(subject)) {
-      const head = this.#head(connectType, this.#deps.clock.wallNanos());
+      const head = this.#head(connectType, microsOfNanos(this.#deps.clock.wallNanos()));
       channel.publish(subject, goJson({ ...head, client: clientBody(connection, null) }));
     }
   }
@@ -62,7 +63,7 @@ export class SystemEvents implements ConnectionListener {
     refusal?: { readonly detail: string; readonly calloutAccount?: string },
   ): void {
     const subject = `$SYS.SERVER.${this.#deps.serverId}.CLIENT.AUTH.ERR`;
-    const now = this.#deps.clock.wallNanos();
+    const now = microsOfNanos(this.#deps.clock.wallNanos());
     this.#sendDisconnect(subject, connection, now, reason);
     const { calloutAccount: account, detail = "" } = refusal ?? {};
     const channel = account === undefined ? null : this.#deps.channelOf(account);
@@ -74,7 +75,7 @@ export class SystemEvents implements ConnectionListener {
   /** Called when a connection that never authenticated has closed. */
   onRefusedClosed(connection: ClosedConnectionRecord): void {
     const subject = `$SYS.ACCOUNT.${accountField(connection.account)}.DISCONNECT`;
-    this.#sendDisconnect(subject, connection, connection.stopNanos, connection.reason);
+    this.#sendDisconnect(subject, connection, connection.stopMicros, connection.reason);
   }
 
   /** `subject` has the tokens after this server's ID. */
@@ -86,7 +87,7 @@ export class SystemEvents implements ConnectionListener {
     const { channel, clock, serverId } = this.#deps;
     const subject = `$SYS.SERVER.${serverId}.${advisory.subject}`;
     if (channel.hasInterest(subject)) {
-      const head = this.#head(advisory.type, clock.wallNanos());
+      const head = this.#head(advisory.type, microsOfNanos(clock.wallNanos()));
       channel.publish(subject, goJson({ ...head, ...advisory.body }));
     }
   }
@@ -107,7 +108,7 @@ export class SystemEvents implements ConnectionListener {
   #sendDisconnect(
     subject: string,
     connection: ConnectionRecord,
-    stopNanos: bigint,
+    stopMicros: number,
     reason: string,
     channel: EventChannel = this.#deps.channel,
   ): void {
@@ -115,8 +116,8 @@ export class SystemEvents implements ConnectionListener {
       return;
     }
     const body = {
-      ...this.#head(disconnectType, stopNanos),
-      client: clientBody(connection, stopNanos),
+      ...this.#head(disconnectType, stopMicros),
+      client: clientBody(connection, stopMicros),
       // Unlike everywhere else, these are from the client's point of view.
       sent: countOf(connection.received),
       received: countOf(connection.sent),
@@ -125,15 +126,15 @@ export class SystemEvents implements ConnectionListener {
     channel.publish(subject, goJson(body));
   }
 
-  #head(type: string, nanos: bigint): object {
+  #head(type: string, micros: number): object {
     const { ids, stamps } = this.#deps;
-    return { type, id: ids.next(), timestamp: goTime(nanos), server: stamps.next() };
+    return { type, id: ids.next(), timestamp: goTimeOfMicros(micros), server: stamps.next() };
   }
 }
 
-function clientBody(connection: ConnectionRecord, stopNanos: bigint | null): object {
+function clientBody(connection: ConnectionRecord, stopMicros: number | null): object {
   return {
-    start: goTime(connection.startNanos),
+    start: goTimeOfMicros(connection.startMicros),
     host: omitEmpty(connection.address),
     id: omitEmpty(connection.id),
     acc: omitEmpty(connection.account),
@@ -141,8 +142,8 @@ function clientBody(connection: ConnectionRecord, stopNanos: bigint | null): obj
     name: omitEmpty(connection.name),
     lang: omitEmpty(connection.language),
     ver: omitEmpty(connection.version),
-    rtt: stopNanos === null ? undefined : omitEmpty(roundedRttNanos(connection.rttNanos)),
-    stop: stopNanos === null ? undefined : goTime(stopNanos),
+    rtt: stopMicros === null ? undefined : omitEmpty(roundedRttNanos(connection.rttNanos)),
+    stop: stopMicros === null ? undefined : goTimeOfMicros(stopMicros),
     issuer_key: omitEmpty(connection.token?.issuer),
     name_tag: omitEmpty(connection.token?.accountName || connection.account),
     tags: omitEmpty(connection.token?.tags),

@@ -22,8 +22,8 @@ export interface ConnectionRecord extends ClientDetails {
   /** "" and 0 for a connection inside the process. */
   readonly address: string;
   readonly port: number;
-  readonly startNanos: bigint;
-  readonly lastActivityNanos: bigint;
+  readonly startMicros: number;
+  readonly lastActivityMicros: number;
   /** 0 until it has been measured. */
   readonly rttNanos: number;
   readonly pendingBytes: number;
@@ -50,7 +50,7 @@ export interface SubscriptionRecord {
 }
 
 export interface ClosedConnectionRecord extends ConnectionRecord {
-  readonly stopNanos: bigint;
+  readonly stopMicros: number;
   readonly reason: string;
   /** The subscriptions that the connection had when it closed. */
   readonly subscriptionList: readonly SubscriptionRecord[];
@@ -60,13 +60,13 @@ export interface ClosedConnectionRecord extends ConnectionRecord {
 export function closedRecordOf(
   record: ConnectionRecord,
   subscriptions: readonly SubscriptionDetail[],
-  stopNanos: bigint,
+  stopMicros: number,
   reason: string,
 ): ClosedConnectionRecord {
   const subscriptionList = subscriptions
     .filter((subscription) => !subscription.isShadow)
     .map(({ subject, queue, sid, delivered, max }) => ({ subject, queue, sid, delivered, max }));
-  return { ...record, stopNanos, reason, subscriptionList };
+  return { ...record, stopMicros, reason, subscriptionList };
 }
 
 /** Details from the JWTs of a client and its account. */
@@ -103,8 +103,12 @@ export interface ClientDetails {
   readonly proxy?: string | undefined;
 }
 
+export function wallMicros(wallMillis: number): number {
+  return Math.round(wallMillis * 1000);
+}
+
 export function wallNanos(wallMillis: number): bigint {
-  return BigInt(Math.round(wallMillis * 1000)) * 1000n;
+  return BigInt(wallMicros(wallMillis)) * 1000n;
 }
 
 export function recordOf(
@@ -118,8 +122,8 @@ export function recordOf(
     type: connection.kind === "websocket" ? "websocket" : "nats",
     address: isInternal ? "" : connection.host,
     port: isInternal ? 0 : connection.port,
-    startNanos: wallNanos(connection.startWallMillis),
-    lastActivityNanos: wallNanos(connection.lastActivityWallMillis),
+    startMicros: wallMicros(connection.startWallMillis),
+    lastActivityMicros: wallMicros(connection.lastActivityWallMillis),
     rttNanos: Math.max(0, Math.round(connection.roundTripMillis * 1_000_000)),
     pendingBytes: counters.pendingBytes,
     received: { messages: counters.inMessages, bytes: counters.inBytes },

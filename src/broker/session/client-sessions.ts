@@ -12,7 +12,7 @@ import type { ServerInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import { type ConnectionOpener, ignoringHandlers } from "../connection/connection-opener.ts";
 import type { ConnectionOrigin } from "../connection/connection-origin.ts";
-import { closedRecordOf, wallNanos } from "../connection/connection-record.ts";
+import { closedRecordOf, wallMicros } from "../connection/connection-record.ts";
 import type {
   ConnectionListener,
   ConnectionRegistry,
@@ -134,8 +134,8 @@ export class ClientSessions {
     const last = session.record();
     const hasList = last.subscriptions > 0 && last.subscriptions <= maxClosedSubscriptions;
     const subscriptions = hasList ? fabric.subscriptionsOf(connection.slot) : [];
-    const stopNanos = wallNanos(this.#deps.clock.wallMillis());
-    const record = closedRecordOf(last, subscriptions, stopNanos, reason);
+    const stopMicros = wallMicros(this.#deps.clock.wallMillis());
+    const record = closedRecordOf(last, subscriptions, stopMicros, reason);
     return () => {
       connections.keepClosed(record);
       for (const listener of this.#listeners) {

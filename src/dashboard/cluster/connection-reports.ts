@@ -3,6 +3,7 @@
 
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { microsOfNanos } from "../../base/time-units.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { probedValues } from "../../formats/protocol-level.ts";
 import {
@@ -105,7 +106,7 @@ function firstEntries<Item extends Entry | ServerEntry>(
   isReversed: boolean,
   count: number,
 ): FirstInOrder<Item> {
-  const direction = orderOf(sort, 0n).direction * (isReversed ? -1 : 1);
+  const direction = orderOf(sort, 0).direction * (isReversed ? -1 : 1);
   return new FirstInOrder(
     (one, other) =>
       one[0] === other[0] ? one[1] - other[1] : direction * (one[0] < other[0] ? -1 : 1),
@@ -116,7 +117,7 @@ function firstEntries<Item extends Entry | ServerEntry>(
 /** Returns the number of matching connections, and the entries of the first `count` of them. */
 export function* connectionIndex(view: ServerView, query: Fields): Gradual<object> {
   const options = connzOptionsOf(query);
-  const { key } = orderOf(options.sort, view.nowNanos());
+  const { key } = orderOf(options.sort, microsOfNanos(view.nowNanos()));
   const isReversed = query.boolean("isReversed", false);
   const first = firstEntries<Entry>(
     options.sort,
@@ -125,8 +126,7 @@ export function* connectionIndex(view: ServerView, query: Fields): Gradual<objec
   );
   let total = 0;
   yield* eachMatch(view, query, (connection) => {
-    const value = key(connection);
-    first.add([typeof value === "bigint" ? Number(value) : value, connection.id]);
+    first.add([key(connection), connection.id]);
     total += 1;
   });
   return { total, entries: first.items(), searched: probedValues.searched };
@@ -167,7 +167,7 @@ export function* connectionRows(view: ServerView, query: Fields): Gradual<object
     (connection) => {
       if (wanted.has(connection.id)) {
         rows.push({
-          ...connectionBody(view, options, connection, view.nowNanos()),
+          ...connectionBody(view, options, connection, microsOfNanos(view.nowNanos())),
           server: name,
           server_id: id,
           subscriptions_list_detail:

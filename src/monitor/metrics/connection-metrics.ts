@@ -2,7 +2,13 @@
 
 import { forEachInBatches } from "../../base/gradual.ts";
 import { maxOf } from "../../base/lists.ts";
-import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
+import {
+  microsOfNanos,
+  microsPerMilli,
+  microsPerSecond,
+  nanosPerMicro,
+  nanosPerSecond,
+} from "../../base/time-units.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { AccountDetail, GatewayRecord, LeafnodeRecord } from "../server-view.ts";
@@ -117,22 +123,23 @@ const stats: Columns<ConnectionRecord> = {
   ...traffic,
 };
 
-function times(now: bigint): Columns<ConnectionRecord> {
-  const millis = (nanos: bigint): number => Number(nanos / bigNanosPerMilli);
+function times(nowNanos: bigint): Columns<ConnectionRecord> {
+  const nowMicros = microsOfNanos(nowNanos);
+  const millis = (micros: number): number => Math.trunc(micros / microsPerMilli);
   return {
     start: [
       "Connection start time, in milliseconds since the Unix epoch",
-      (one) => millis(one.startNanos),
+      (one) => millis(one.startMicros),
     ],
     last_activity: [
       "Time of last activity, in milliseconds since the Unix epoch",
-      (one) => millis(one.lastActivityNanos),
+      (one) => millis(one.lastActivityMicros),
     ],
     rtt: ["Round-trip time in microseconds", (one) => one.rttNanos / nanosPerMicro],
-    uptime: ["Connection uptime in milliseconds", (one) => millis(now - one.startNanos)],
+    uptime: ["Connection uptime in milliseconds", (one) => millis(nowMicros - one.startMicros)],
     idle: [
       "Time since last activity, in milliseconds",
-      (one) => millis(now - one.lastActivityNanos),
+      (one) => millis(nowMicros - one.lastActivityMicros),
     ],
   };
 }
@@ -273,23 +280,23 @@ function* gatewaysOf(
   gateways: readonly GatewayRecord[],
 ): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
-  const now = view.nowNanos();
-  const seconds = (nanos: bigint | number): number => Number(nanos) / nanosPerSecond;
+  const nowMicros = microsOfNanos(view.nowNanos());
+  const seconds = (micros: number): number => micros / microsPerSecond;
   const columns: Columns<ConnectionRecord> = {
     start_time_seconds: [
       "Connection start time, in seconds since the Unix epoch",
-      (one) => seconds(one.startNanos),
+      (one) => seconds(one.startMicros),
     ],
     last_activity_seconds: [
       "Time of last activity, in seconds since the Unix epoch",
-      (one) => seconds(one.lastActivityNanos),
+      (one) => seconds(one.lastActivityMicros),
     ],
-    uptime_seconds: ["Connection uptime in seconds", (one) => seconds(now - one.startNanos)],
+    uptime_seconds: ["Connection uptime in seconds", (one) => seconds(nowMicros - one.startMicros)],
     idle_seconds: [
       "Time since last activity, in seconds",
-      (one) => seconds(now - one.lastActivityNanos),
+      (one) => seconds(nowMicros - one.lastActivityMicros),
     ],
-    rtt: ["Round-trip time in seconds", (one) => seconds(one.rttNanos)],
+    rtt: ["Round-trip time in seconds", (one) => one.rttNanos / nanosPerSecond],
     ...stats,
   };
   yield* exposition.table<GatewayRecord>(

@@ -4,7 +4,7 @@ import { globalAccountName } from "../../accounts/account-registry.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { accepted, refused } from "../../base/result.ts";
-import { nanosPerMilli } from "../../base/time-units.ts";
+import { microsOfNanos, nanosPerMicro, nanosPerMilli } from "../../base/time-units.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -12,7 +12,7 @@ import type {
 } from "../../broker/connection/connection-record.ts";
 import { subjectText } from "../../formats/distinguished-name.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
+import { goDuration, goTimeOfMicros, goUptimeOfMicros } from "../../formats/go-time.ts";
 import {
   GradualList,
   GradualValue,
@@ -53,9 +53,12 @@ export interface ConnzOptions {
 /** An open or a closed connection. */
 export type Listed = ConnectionRecord | ClosedConnectionRecord;
 
-/** Connections are sorted by `key`, ascending if `direction` is 1 and descending if it is -1. */
+/**
+ * Connections are sorted by `key`, ascending if `direction` is 1 and descending if it is -1. The
+ * dashboard compares the keys of several servers, so a time must stay in nanoseconds.
+ */
 export interface ConnectionOrder {
-  readonly key: (connection: Listed) => number | bigint | string;
+  readonly key: (connection: Listed) => number | string;
   readonly direction: 1 | -1;
 }
 
@@ -69,9 +72,9 @@ const orders: ReadonlyMap<string, ConnectionOrder> = new Map([
   ["msgs_from", falling((one) => one.received.messages)],
   ["bytes_to", falling((one) => one.sent.bytes)],
   ["bytes_from", falling((one) => one.received.bytes)],
-  ["last", falling((one) => one.lastActivityNanos)],
-  ["idle", rising((one) => one.lastActivityNanos)],
-  ["stop", falling((one) => endOf(one, 0n))],
+  ["last", falling((one) => one.lastActivityMicros * nanosPerMicro)],
+  ["idle", rising((one) => one.lastActivityMicros * nanosPerMicro)],
+  ["stop", falling((one) => endOf(one, 0) * nanosPerMicro)],
   ["reason", rising((one) => ("reason" in one ? one.reason : ""))],
   ["rtt", falling((one) => one.rttNanos)],
 ]);
@@ -81,13 +84,13 @@ export function connz(view: ServerView, options: ConnzOptions): PageResult {
   if (refusal !== null) {
     return refused(refusal);
   }
-  const now = view.nowNanos();
+  const nowMicros = microsOfNanos(view.nowNanos());
   const window = windowOf(options.offset, options.connectionId === 0 ? options.limit : 1);
   const traffic = options.account === "" ? null : view.accountTraffic(options.account);
   if (traffic === undefined) {
-    return accepted({ ...page("", now, 0, window, 0), connections: null });
+    return accepted({ ...page("", nowMicros, 0, window, 0), connections: null });
   }
-  const find = (): Gradual<object> => pageOf(view, options, now, window);
+  const find = (): Gradual<object> => pageOf(view, options, nowMicros, window);
   const isShort =
     traffic !== null &&
     traffic.connections + traffic.leafnodes <= connectionsPerStep &&
@@ -97,9 +100,9 @@ export function connz(view: ServerView, options: ConnzOptions): PageResult {
   return accepted(isShort ? atOnce(find()) : new GradualValue(find));
 }
 
-export function orderOf(sort: string, nowNanos: bigint): ConnectionOrder {
+export function orderOf(sort: string, nowMicros: number): ConnectionOrder {
   return sort === "uptime"
-    ? rising((one) => endOf(one, nowNanos) - one.startNanos)
+    ? rising((one) => (endOf(one, nowMicros) - one.startMicros) * nanosPerMicro)
     : (orders.get(sort) ?? rising((one) => one.id));
 }
 
@@ -125,10 +128,10 @@ export function eachConnection(
 function* pageOf(
   view: ServerView,
   options: ConnzOptions,
-  now: bigint,
+  nowMicros: number,
   { offset, limit }: Window,
 ): Gradual<object> {
-  const { key, direction } = orderOf(options.sort, now);
+  const { key, direction } = orderOf(options.sort, nowMicros);
   const first = new FirstInOrder<Listed>((one, other) => {
     const [own, others] = [key(one), key(other)];
     return own === others ? one.id - other.id : direction * (own < others ? -1 : 1);
@@ -140,9 +143,10 @@ function* pageOf(
     first.add(connection);
   });
   const list = first.items().slice(offset);
-  const bodyOf = (connection: Listed): object => connectionBody(view, options, connection, now);
+  const bodyOf = (connection: Listed): object =>
+    connectionBody(view, options, connection, nowMicros);
   return {
-    ...page(view.identity().id, now, total, { offset, limit }, list.length),
+    ...page(view.identity().id, nowMicros, total, { offset, limit }, list.length),
     // A connection's list of subscriptions may be lazy.
     connections:
       options.subscriptions === "none"
@@ -151,10 +155,16 @@ function* pageOf(
   };
 }
 
-function page(id: string, now: bigint, total: number, window: Window, listed: number): object {
+function page(
+  id: string,
+  nowMicros: number,
+  total: number,
+  window: Window,
+  listed: number,
+): object {
   return {
     server_id: id,
-    now: goTime(now),
+    now: goTimeOfMicros(nowMicros),
     num_connections: listed,
     total,
     offset: window.offset,
@@ -216,7 +226,7 @@ export function hasSubject(
 }
 
 function isClosed(connection: Listed): connection is ClosedConnectionRecord {
-  return "stopNanos" in connection;
+  return "stopMicros" in connection;
 }
 
 /** It is one literal, because an object that grows by spreads is reallocated several times. */
@@ -224,10 +234,10 @@ export function connectionBody(
   view: ServerView,
   { auth, subscriptions: listed }: Pick<ConnzOptions, "auth" | "subscriptions">,
   connection: Listed,
-  now: bigint,
+  nowMicros: number,
 ): object {
   const closed = isClosed(connection) ? connection : null;
-  const end = closed?.stopNanos ?? now;
+  const end = closed?.stopMicros ?? nowMicros;
   const { account, tls, throttling, token } = connection;
   const includesAccount = auth && account !== globalAccountName && account !== "";
   const isLoginShown = auth && closed === null;
@@ -237,13 +247,13 @@ export function connectionBody(
     type: connection.kind === undefined ? connection.type : undefined,
     ip: connection.address,
     port: connection.port,
-    start: goTime(connection.startNanos),
-    last_activity: goTime(connection.lastActivityNanos),
-    stop: closed === null ? undefined : goTime(end),
+    start: goTimeOfMicros(connection.startMicros),
+    last_activity: goTimeOfMicros(connection.lastActivityMicros),
+    stop: closed === null ? undefined : goTimeOfMicros(end),
     reason: closed?.reason,
     rtt: goDuration(roundedRttNanos(connection.rttNanos)),
-    uptime: goUptime(end - connection.startNanos),
-    idle: goUptime(end - connection.lastActivityNanos),
+    uptime: goUptimeOfMicros(end - connection.startMicros),
+    idle: goUptimeOfMicros(end - connection.lastActivityMicros),
     pending_bytes: connection.pendingBytes,
     in_msgs: connection.received.messages,
     out_msgs: connection.sent.messages,
@@ -364,6 +374,6 @@ function falling(key: ConnectionOrder["key"]): ConnectionOrder {
   return { key, direction: -1 };
 }
 
-function endOf(connection: Listed, nowNanos: bigint): bigint {
-  return "stopNanos" in connection ? connection.stopNanos : nowNanos;
+function endOf(connection: Listed, nowMicros: number): number {
+  return "stopMicros" in connection ? connection.stopMicros : nowMicros;
 }

@@ -2,6 +2,7 @@
 // interest there.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { microsOfNanos } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
@@ -69,7 +70,7 @@ function gradualObject(members: readonly (readonly [string, object])[]): Gradual
 
 function gatewayBody(view: ServerView, gateway: GatewayRecord, options: GatewayzOptions): object {
   const { connection, systemConnection, isConfigured, serverId } = gateway;
-  const now = view.nowNanos();
+  const nowMicros = microsOfNanos(view.nowNanos());
   const showsAccounts = options.showsAccounts || options.account !== "";
   return new GradualValue(function* (): Gradual<object> {
     const isDetailed = options.subscriptions === "detail";
@@ -78,8 +79,8 @@ function gatewayBody(view: ServerView, gateway: GatewayRecord, options: Gatewayz
       accountBody(account, connection.id, options);
     return {
       configured: isConfigured,
-      connection: linkBody(view, connection, serverId, now),
-      system_connection: systemConnection && linkBody(view, systemConnection, serverId, now),
+      connection: linkBody(view, connection, serverId, nowMicros),
+      system_connection: systemConnection && linkBody(view, systemConnection, serverId, nowMicros),
       accounts: accounts.length === 0 ? undefined : new GradualList(accounts, toBody),
     };
   });
@@ -89,10 +90,10 @@ function linkBody(
   view: ServerView,
   connection: GatewayRecord["connection"],
   serverId: string,
-  now: bigint,
+  nowMicros: number,
 ): object {
   return {
-    ...connectionBody(view, { auth: false, subscriptions: "none" }, connection, now),
+    ...connectionBody(view, { auth: false, subscriptions: "none" }, connection, nowMicros),
     kind: "Gateway",
     type: undefined,
     rtt: connection.rttNanos === 0 ? undefined : goDuration(connection.rttNanos),

@@ -35,6 +35,8 @@ const scanBatchSize = 100;
 const maxConsumersAtOnce = 4;
 /** The same for the streams of an account, if their consumers are not listed. */
 const maxStreamsAtOnce = 4;
+/** The accounts, or streams without consumers, that one step lists. A lazy item ends the step. */
+const itemsPerStep = 8;
 
 export interface JszOptions {
   /** "" selects all accounts. */
@@ -245,7 +247,11 @@ function streamDetails(listing: Listing, streams: readonly ApiStream[]): object 
     return streams.toSorted(byName).map(body);
   }
   return new GradualValue(function* () {
-    return new GradualList(yield* sorted(streams, byName), body);
+    return new GradualList(
+      yield* sorted(streams, byName),
+      body,
+      listing.options.consumers ? 1 : itemsPerStep,
+    );
   });
 }
 
@@ -257,7 +263,7 @@ function listUnlessEmpty<Item>(
   items: readonly Item[],
   make: (item: Item) => object,
 ): GradualList<Item> | undefined {
-  return items.length === 0 ? undefined : new GradualList(items, make);
+  return items.length === 0 ? undefined : new GradualList(items, make, itemsPerStep);
 }
 
 function unsigned(limit: number): unknown {

@@ -1,7 +1,8 @@
 // Renders /routez: the connections to the other servers of the cluster.
 
+import { microsOfNanos } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
+import { goDuration, goTimeOfMicros, goUptimeOfMicros } from "../../formats/go-time.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import { subjectListsJson } from "../../links/subject-lists.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
@@ -9,14 +10,14 @@ import { detailList, type SubscriptionListing, subjectList } from "./connz.ts";
 
 export function routez(view: ServerView, subscriptions: SubscriptionListing): object {
   const { id, name } = view.identity();
-  const now = view.nowNanos();
+  const nowMicros = microsOfNanos(view.nowNanos());
   const permissions = view.options().cluster?.permissions ?? null;
   const routes = view.routes();
-  const toBody = (route: RouteRecord): object => routeBody(view, route, now, subscriptions);
+  const toBody = (route: RouteRecord): object => routeBody(view, route, nowMicros, subscriptions);
   return {
     server_id: id,
     server_name: name,
-    now: goTime(now),
+    now: goTimeOfMicros(nowMicros),
     import: permissions === null ? undefined : subjectListsJson(permissions.import),
     export: permissions === null ? undefined : subjectListsJson(permissions.export),
     num_routes: routes.length,
@@ -27,7 +28,7 @@ export function routez(view: ServerView, subscriptions: SubscriptionListing): ob
 function routeBody(
   view: ServerView,
   route: RouteRecord,
-  now: bigint,
+  nowMicros: number,
   subscriptions: SubscriptionListing,
 ): object {
   const { connection } = route;
@@ -39,11 +40,11 @@ function routeBody(
     is_configured: route.isConfigured,
     ip: connection.address,
     port: connection.port,
-    start: goTime(connection.startNanos),
-    last_activity: goTime(connection.lastActivityNanos),
+    start: goTimeOfMicros(connection.startMicros),
+    last_activity: goTimeOfMicros(connection.lastActivityMicros),
     rtt: goDuration(connection.rttNanos),
-    uptime: goUptime(now - connection.startNanos),
-    idle: goUptime(now - connection.lastActivityNanos),
+    uptime: goUptimeOfMicros(nowMicros - connection.startMicros),
+    idle: goUptimeOfMicros(nowMicros - connection.lastActivityMicros),
     import: route.import ?? undefined,
     export: route.export ?? undefined,
     pending_size: connection.pendingBytes,

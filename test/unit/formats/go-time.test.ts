@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import {
   goDuration,
   goTime,
+  goTimeOfMicros,
   goUptime,
   parseGoDuration,
   parseGoTime,
@@ -134,4 +135,23 @@ test("invalid durations are rejected", () => {
 
 test("a time after the year 9999 is formatted in its last minute", () => {
   expect(goTime(10n ** 27n)).toStartWith("9999-12-31T23:59:");
+});
+
+test("a time in microseconds has the same text as in nanoseconds", () => {
+  const times = [
+    0,
+    1,
+    999_999,
+    1_000_000,
+    1_795_390_340_999_999,
+    9_007_199_253_999_999,
+    2 ** 60,
+    -1,
+    -1e15,
+  ];
+  for (const micros of times) {
+    for (const rest of [0, 1, 999, 1000, -1]) {
+      expect(goTimeOfMicros(micros, rest)).toBe(goTime(BigInt(micros) * 1000n + BigInt(rest)));
+    }
+  }
 });

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
+import { microsOfNanos } from "../../../src/base/time-units.ts";
 import { type ConnzOptions, connz } from "../../../src/monitor/pages/connz.ts";
 import {
   closedOf,
@@ -179,13 +180,13 @@ describe("one connection", () => {
   });
 
   test("that is closed has a stop time, and its durations end there", () => {
-    const { startNanos, lastActivityNanos } = record;
+    const { startMicros, lastActivityMicros } = record;
     view.closed = [
       {
         ...closedOf(7),
         ...record,
-        startNanos,
-        lastActivityNanos,
+        startMicros,
+        lastActivityMicros,
         reason: "Kicked",
         subscriptionList: [{ ...subscriptionOf("foo", "1"), delivered: 4 }],
       },
@@ -222,7 +223,7 @@ describe("sorting", () => {
         received: { messages: 9, bytes: 1 },
         sent: { messages: 1, bytes: 9 },
         rttNanos: 30,
-        lastActivityNanos: started + 50n * second,
+        lastActivityMicros: microsOfNanos(started + 50n * second),
       }),
       connectionOf(1, {
         subscriptions: 2,
@@ -230,7 +231,7 @@ describe("sorting", () => {
         received: { messages: 5, bytes: 5 },
         sent: { messages: 2, bytes: 5 },
         rttNanos: 10,
-        lastActivityNanos: started + 60n * second,
+        lastActivityMicros: microsOfNanos(started + 60n * second),
       }),
       connectionOf(2, {
         subscriptions: 3,
@@ -238,13 +239,13 @@ describe("sorting", () => {
         received: { messages: 1, bytes: 9 },
         sent: { messages: 3, bytes: 1 },
         rttNanos: 20,
-        lastActivityNanos: started + 40n * second,
+        lastActivityMicros: microsOfNanos(started + 40n * second),
       }),
     ];
     view.closed = [
-      closedOf(6, { reason: "Kicked", stopNanos: started + 7n * second }),
-      closedOf(5, { reason: "Write Error", stopNanos: started + 20n * second }),
-      closedOf(4, { reason: "Client Closed", stopNanos: started + 19n * second }),
+      closedOf(6, { reason: "Kicked", stopMicros: microsOfNanos(started + 7n * second) }),
+      closedOf(5, { reason: "Write Error", stopMicros: microsOfNanos(started + 20n * second) }),
+      closedOf(4, { reason: "Client Closed", stopMicros: microsOfNanos(started + 19n * second) }),
     ];
   });
 

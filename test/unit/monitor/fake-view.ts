@@ -5,6 +5,7 @@ import type { LoadWindow } from "../../../src/base/load-history.ts";
 import { LoadMeter } from "../../../src/base/load-meter.ts";
 import { MemoryBudget, type MemoryStatus } from "../../../src/base/memory-budget.ts";
 import type { SchedulerStatus } from "../../../src/base/scheduler.ts";
+import { microsOfNanos } from "../../../src/base/time-units.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -410,8 +411,8 @@ export function connectionOf(
     type: "nats",
     address: "127.0.0.1",
     port: 4000 + id,
-    startNanos: started + BigInt(id) * second,
-    lastActivityNanos: started + 80n * second,
+    startMicros: microsOfNanos(started + BigInt(id) * second),
+    lastActivityMicros: microsOfNanos(started + 80n * second),
     rttNanos: 0,
     pendingBytes: 0,
     received: { messages: 0, bytes: 0 },
@@ -435,7 +436,7 @@ export function closedOf(
 ): ClosedConnectionRecord {
   return {
     ...connectionOf(id),
-    stopNanos: started + 85n * second,
+    stopMicros: microsOfNanos(started + 85n * second),
     reason: "Client Closed",
     subscriptionList: [],
     ...changes,

@@ -1,4 +1,5 @@
 import { beforeEach, expect, test } from "bun:test";
+import { microsOfNanos } from "../../../src/base/time-units.ts";
 import type { ClosedConnectionRecord } from "../../../src/broker/connection/connection-record.ts";
 import { SystemEvents } from "../../../src/system/events.ts";
 import { addSystemImports } from "../../../src/system/system-imports.ts";
@@ -12,8 +13,8 @@ const closed: ClosedConnectionRecord = {
   type: "nats",
   address: "127.0.0.1",
   port: 4000,
-  startNanos: base - 10n * second,
-  lastActivityNanos: base - second,
+  startMicros: microsOfNanos(base - 10n * second),
+  lastActivityMicros: microsOfNanos(base - second),
   rttNanos: 565_000,
   pendingBytes: 0,
   received: { messages: 7, bytes: 44 },
@@ -27,7 +28,7 @@ const closed: ClosedConnectionRecord = {
   account: "A",
   mqttClient: "",
   tls: null,
-  stopNanos: base + second / 2n,
+  stopMicros: microsOfNanos(base + second / 2n),
   reason: "Kicked",
   subscriptionList: [],
 };
