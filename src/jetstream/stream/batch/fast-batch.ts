@@ -136,10 +136,10 @@ export class FastBatches {
       return apiErrors.batchPublishInvalidPattern;
     }
     const { id, sequence, operation } = publish;
-    const known = this.#batches.byId.get(id);
-    if (known === undefined && utf8Length(id) > maxBatchIdLength) {
+    if (utf8Length(id) > maxBatchIdLength) {
       return apiErrors.batchPublishInvalidBatchId;
     }
+    const known = this.#batches.byId.get(id);
     if (known === undefined && sequence !== 1) {
       return apiErrors.batchPublishUnknownBatchId;
     }

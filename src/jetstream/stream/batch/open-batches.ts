@@ -21,8 +21,6 @@ export class OpenBatches<Batch> {
   readonly #batches: Map<string, Batch> = new Map();
   /** The deadline of each batch in monotonic time, earliest first. */
   readonly #deadlines: Map<string, number> = new Map();
-  /** If this batch is still open, its deadline is the last one. */
-  #lastExtended = "";
   readonly #timer = new Timer();
 
   /** `onTimeout` must remove the batch. */
@@ -61,10 +59,7 @@ export class OpenBatches<Batch> {
   /** Restarts a batch's timeout. */
   extend(id: string): void {
     const { clock, settings } = this.#core;
-    if (id !== this.#lastExtended) {
-      this.#deadlines.delete(id);
-      this.#lastExtended = id;
-    }
+    this.#deadlines.delete(id);
     this.#deadlines.set(id, clock.monotonicMillis() + settings.batches.timeoutMillis);
     this.#arm();
   }

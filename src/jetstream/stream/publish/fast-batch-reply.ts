@@ -6,8 +6,7 @@ const suffixBytes: readonly number[] = [0x2e, 0x24, 0x46, 0x49];
 const operations = ["start", "append", "commit", "endOfBatch", "ping"] as const;
 const defaultFlow = 10;
 const maxFlow = 0xffff;
-const dot = 0x2e;
-const zero = 0x30;
+const digitsOnly = /^\d+$/;
 
 export type FastOperation = (typeof operations)[number];
 
@@ -43,15 +42,16 @@ const lastParsed: { text: string; settings: BatchSettings | null } = { text: "",
 /** Parses a subject that ends in ".$FI". Returns null if the rest is malformed. */
 export function parseFastBatchReply(reply: string): FastBatchPublish | null {
   const end = reply.length - suffix.length;
-  const operationDot = dotBefore(reply, end);
-  const sequenceDot = dotBefore(reply, operationDot);
-  if (sequenceDot !== lastParsed.text.length || !reply.startsWith(lastParsed.text)) {
-    lastParsed.text = reply.slice(0, Math.max(0, sequenceDot));
-    lastParsed.settings = settingsOf(lastParsed.text);
+  const operationDot = reply.lastIndexOf(".", end - 1);
+  const sequenceDot = reply.lastIndexOf(".", operationDot - 1);
+  const text = reply.slice(0, Math.max(0, sequenceDot));
+  if (text !== lastParsed.text) {
+    lastParsed.settings = settingsOf(text);
+    lastParsed.text = text;
   }
   const { settings } = lastParsed;
-  const operation = operations[numberIn(reply, operationDot + 1, end)];
-  const sequence = numberIn(reply, sequenceDot + 1, operationDot);
+  const operation = operations[numberOf(reply.slice(operationDot + 1, end))];
+  const sequence = numberOf(reply.slice(sequenceDot + 1, operationDot));
   if (settings === null || operation === undefined || !fits(operation, sequence)) {
     return null;
   }
@@ -68,23 +68,9 @@ function settingsOf(text: string): BatchSettings | null {
     : { id, flow: flowOf(flow), allowsGaps: gaps === "ok" };
 }
 
-/** Returns a negative offset if there is no dot. */
-function dotBefore(text: string, end: number): number {
-  let at = end - 1;
-  while (at >= 0 && text.charCodeAt(at) !== dot) {
-    at--;
-  }
-  return at;
-}
-
-/** Returns -1 unless the range has digits and nothing else. */
-function numberIn(text: string, start: number, end: number): number {
-  let value = start < end ? 0 : -1;
-  for (let at = start; at < end && value >= 0; at++) {
-    const digit = text.charCodeAt(at) - zero;
-    value = digit >= 0 && digit <= 9 ? value * 10 + digit : -1;
-  }
-  return value;
+/** Returns -1 unless the text has only digits. */
+function numberOf(text: string): number {
+  return digitsOnly.test(text) ? Number(text) : -1;
 }
 
 function fits(operation: FastOperation, sequence: number): boolean {
@@ -103,6 +89,6 @@ function fits(operation: FastOperation, sequence: number): boolean {
 }
 
 function flowOf(text: string): number {
-  const flow = numberIn(text, 0, text.length);
+  const flow = numberOf(text);
   return flow <= 0 ? defaultFlow : Math.min(flow, maxFlow);
 }
