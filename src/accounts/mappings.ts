@@ -29,6 +29,22 @@ interface Mapping {
   readonly inCluster: ReadonlyMap<string, readonly Choice[]>;
 }
 
+/** A subject that matches a wildcard source. */
+interface Match {
+  readonly owner: symbol;
+  readonly mapping: Mapping;
+  readonly tokens: readonly string[];
+  /** The destination subjects so far, except those that depend on chance. */
+  readonly results: Map<SubjectTransform, string>;
+}
+
+const maxRecentMatches = 1024;
+const maxRecentSubjectLength = 128;
+/** One in this many matches is remembered, so that subjects that never repeat cost little more. */
+const rememberInterval = 16;
+/** By subject. All accounts share it, so that its size does not grow with their number. */
+const recentMatches: Map<string, Match> = new Map();
+
 const sourceIndex: ListIndex<Mapping> = new ListIndex(({ source }) => source);
 
 export class Mappings {
@@ -41,6 +57,9 @@ export class Mappings {
   /** For each source without wildcards, the mapping that applies to that subject. */
   readonly #byLiteral: Map<string, Mapping | undefined> = new Map();
   readonly #random: Random;
+  /** Marks its recent matches, without keeping all mappings alive after a reload. */
+  readonly #identity: symbol = Symbol();
+  #unremembered = 0;
 
   private constructor(mappings: readonly Mapping[], random: Random) {
     this.#mappings = mappings;
@@ -90,14 +109,31 @@ export class Mappings {
       return subject;
     }
     const literal = this.#byLiteral.get(subject);
-    const tokens = literal === undefined ? tokensOf(subject) : undefined;
-    const mapping =
-      tokens === undefined ? literal : this.#firstOf(this.#positions.matchTokens(tokens));
+    if (literal !== undefined) {
+      return this.#choose(literal, cluster)?.rewrite(subject) ?? lost;
+    }
+    const recent = recentMatches.get(subject);
+    if (recent?.owner === this.#identity) {
+      const transform = this.#choose(recent.mapping, cluster);
+      return transform === null ? lost : resultOf(recent, transform, subject);
+    }
+    const tokens = tokensOf(subject);
+    const mapping = this.#firstOf(this.#positions.matchTokens(tokens));
     if (mapping === undefined) {
       return subject;
     }
-    const transform = this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere);
-    return transform?.rewrite(subject, tokens) ?? lost;
+    this.#remember(subject, mapping, tokens);
+    return this.#choose(mapping, cluster)?.rewrite(subject, tokens) ?? lost;
+  }
+
+  #remember(subject: string, mapping: Mapping, tokens: readonly string[]): void {
+    this.#unremembered = (this.#unremembered + 1) % rememberInterval;
+    if (this.#unremembered === 0 && subject.length <= maxRecentSubjectLength) {
+      if (recentMatches.size >= maxRecentMatches) {
+        recentMatches.clear();
+      }
+      recentMatches.set(subject, { owner: this.#identity, mapping, tokens, results: new Map() });
+    }
   }
 
   /** Returns every subject that `select` may return in any cluster. */
@@ -132,7 +168,8 @@ export class Mappings {
   }
 
   /** Returns null if the message is dropped. */
-  #choose(choices: readonly Choice[]): SubjectTransform | null {
+  #choose({ inCluster, everywhere }: Mapping, cluster: string): SubjectTransform | null {
+    const choices = inCluster.size === 0 ? everywhere : (inCluster.get(cluster) ?? everywhere);
     const first = choices[0];
     const drawn = first?.below === wholeWeight ? 0 : this.#random.below(wholeWeight);
     for (const choice of choices) {
@@ -142,6 +179,18 @@ export class Mappings {
     }
     return null;
   }
+}
+
+function resultOf(match: Match, transform: SubjectTransform, subject: string): string {
+  const { tokens, results } = match;
+  let result = results.get(transform);
+  if (result === undefined) {
+    result = transform.rewrite(subject, tokens);
+    if (!transform.isRandom) {
+      results.set(transform, result);
+    }
+  }
+  return result;
 }
 
 /** Returns the message with which `Mappings.compile` would reject this mapping, or null. */

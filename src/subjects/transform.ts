@@ -117,6 +117,11 @@ export class SubjectTransform {
     return accepted(new SubjectTransform(from, destination, steps.value, random));
   }
 
+  /** Whether the same subject can have different results. */
+  get isRandom(): boolean {
+    return this.#steps.some(({ kind }) => kind === "random");
+  }
+
   /** Null when the source does not match, or the subject is not a valid literal. */
   apply(subject: string): string | null {
     if (this.source === anyTail && this.destination === anyTail) {

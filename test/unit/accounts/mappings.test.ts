@@ -124,3 +124,33 @@ describe("mappings", () => {
     );
   });
 });
+
+describe("a subject that is mapped again and again", () => {
+  const repeated = (mappings: Mappings, cluster = ""): ReadonlySet<string | typeof lost> =>
+    new Set(Array.from({ length: 200 }, () => mappings.select("s.x", cluster)));
+
+  test("follows the mappings of its own account", () => {
+    const one = compile([{ source: "s.*", destinations: [to("one.$1")] }]);
+    const other = compile([{ source: "s.*", destinations: [to("other.$1")] }]);
+    const none = compile([{ source: "t.*", destinations: [to("none.$1")] }]);
+    const results = [one, other, none, one].map((mappings) => [...repeated(mappings)]);
+    expect(results).toEqual([["one.x"], ["other.x"], ["s.x"], ["one.x"]]);
+  });
+
+  test("follows the cluster", () => {
+    const destinations = [to("all.$1"), to("west.$1", 100, "west")];
+    const mappings = compile([{ source: "s.*", destinations }]);
+    expect([...repeated(mappings), ...repeated(mappings, "west")]).toEqual(["all.x", "west.x"]);
+  });
+
+  test("keeps its weights", () => {
+    const destinations = [to("v1.$1", 80), to("v2.$1", 20)];
+    expect(shares([{ source: "s.*", destinations }], "s.x")).toEqual({ "v1.x": 80, "v2.x": 20 });
+  });
+
+  test("gets a new random token each time", () => {
+    const mappings = compile([{ source: "s.*", destinations: [to("{{random(3)}}.$1")] }]);
+    repeated(mappings);
+    expect(repeated(mappings)).toEqual(new Set(["0.x", "1.x", "2.x"]));
+  });
+});
