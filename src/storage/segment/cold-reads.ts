@@ -32,6 +32,8 @@ const maxAheadBytes = 1024 * 1024;
 const sharedAheadBytes = 4 * maxAheadBytes;
 /** Read-ahead ends at a multiple of this, so that the device gets few and large requests. */
 const aheadStepBytes = 128 * 1024;
+/** The distance between the bytes that `probe` reads. */
+const sampleStepBytes = 64 * 1024;
 /** The number of sequential readers that are recognized at once. */
 const maxSequentialRuns = 64;
 /**
@@ -111,6 +113,27 @@ export class ColdReads {
       throw coldRead;
     }
     return this.#files.read(segment.path, into, 0, length, position);
+  }
+
+  /**
+   * Like `read`, for a caller that does not need the bytes yet. It takes the range for cached if
+   * samples of it are, because the kernel loads and drops neighbouring pages together.
+   */
+  probe(
+    segment: LoadedSegment,
+    scratch: Uint8Array,
+    length: number,
+    position: number,
+    mode: ColdMode,
+  ): void {
+    let isCached = segment.loads?.has(position) !== true;
+    for (let at = 0; isCached && at < length + sampleStepBytes; at += sampleStepBytes) {
+      const sample = position + Math.min(at, length - 1);
+      isCached = this.readCached(segment, scratch, 0, 1, sample) === 1;
+    }
+    if (!isCached) {
+      this.read(segment, scratch, length, position, mode);
+    }
   }
 
   /** Like `DiskFile.readCached`. Throws DiskError. */

@@ -215,8 +215,8 @@ export class SegmentReader {
   }
 
   /**
-   * Makes sure that reading some blocks from that of `from` on will not wait for the disk, at most
-   * up to the last one before `below`. Returns the sequence after them. Throws DiskError.
+   * Has the page cache load some blocks from that of `from` on, at most up to the last one before
+   * `below`. Returns the sequence after them. Throws DiskError.
    */
   probeBlocks(segment: Segment, from: number, below: number, mode: ColdMode): number {
     const { cache, coldReads } = this.#deps;
@@ -240,8 +240,8 @@ export class SegmentReader {
     const length = table.endOf(next - 1) - start;
     if (length > scratch.length) {
       this.block(segment, first, mode);
-    } else if (!isCached) {
-      coldReads.read(segment, scratch, length, start, mode);
+    } else if (!isCached && length > 0) {
+      coldReads.probe(segment, scratch, length, start, mode);
     }
     return next < table.count ? table.firstOf(next) : segment.lastSequence + 1;
   }

@@ -123,6 +123,16 @@ test("a range of short messages is read many blocks at a time", async () => {
   expect(store.state).toMatchObject({ firstSequence: 3501, messages: 500, bytes: 500 * 139 });
 });
 
+test("loading records that are in the page cache reads only samples", async () => {
+  const { store, disk } = await filled({}, 100);
+  using file = disk.openFile(segmentsOf({ disk })[0] ?? "", "read");
+  const view = new MessageView("ahead");
+  expect(store.loadHeads?.(100, view)).toBe(100);
+  using read = spyOn(Object.getPrototypeOf(file), "readCached");
+  expect(store.loadRecords?.(100, 1400, view)).toBeGreaterThanOrEqual(1400);
+  expect(read.mock.calls.reduce((sum, call) => sum + Number(call[2]), 0)).toBeWithin(1, 10);
+});
+
 test("a range may contain a multiple of 2^32", async () => {
   const { store } = stageOf(1, {});
   const first = 2 ** 32 - 300;
