@@ -15,7 +15,7 @@ import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.t
 import { ApiCall, auditSubject } from "./api-call.ts";
 import type { ApiAccount, ApiContext } from "./api-context.ts";
 import type { ApiExecutor } from "./api-executor.ts";
-import { type Route, routeOf, unknownRequest } from "./api-routes.ts";
+import { type Route, routeOf, routes, unknownRequest } from "./api-routes.ts";
 import { domainSubjects, ownSubjects } from "./api-subjects.ts";
 import { DelayedReplies } from "./delayed-replies.ts";
 import { forwardBuckets, forwardPulls } from "./domain-subjects.ts";
@@ -30,19 +30,28 @@ import type {
 
 /** The system account has no streams or consumers, so the API can subscribe to everything there. */
 const systemSubjects: readonly string[] = [">"];
+/**
+ * These cover the requests that every server of a cluster executes. They have wildcards, because a
+ * hub closes the link of a leaf node that subscribes to a literal subject which the hub denies.
+ */
+const broadcastSubjects: readonly string[] = routes
+  .filter(({ scope }) => scope === "each")
+  .map(({ patternTokens: [first] }) => `${first}.>`);
 const apiPrefix = "$JS.API.";
-/** Picks one server of a cluster for a request that its client's own server does not accept. */
+/**
+ * Picks the server of a cluster that accepts a request. The fabric prefers the local member of the
+ * server's own groups, so a request leaves its client's server only if that has no JetStream.
+ */
 const acceptQueue = "_midge_api_";
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /** Built once and shared by all accounts. */
 const ownPatterns: readonly string[] = ownSubjects.map((subject) => apiPrefix + subject);
-const systemPatterns: readonly string[] = systemSubjects.map((subject) => apiPrefix + subject);
 
 type ApiRequest = RoutedRequest<ApiOperation>;
 
 /**
- * The subscription that delivered a request: a standalone server's, or in a cluster the plain one
- * or the queue group's.
+ * The subscription that delivered a request: a standalone server's, or in a cluster one for
+ * `broadcastSubjects` or the queue group's.
  */
 type Delivery = "only" | "broadcast" | "queue";
 
@@ -77,7 +86,7 @@ export class ApiRouter {
     // In a cluster, and on servers without JetStream, an import carries an account's requests into
     // the system account.
     const subscriptions = isSystem
-      ? this.#listen(account, 2, systemPatterns)
+      ? this.#listen(account, apiPrefix, 2, systemSubjects)
       : (this.#dispatch === null ? ownPatterns : []).map((pattern) =>
           accountClient.subscribeHere(pattern, {
             deliver: (message) => this.#accept(account, message, 2, "only"),
@@ -89,8 +98,7 @@ export class ApiRouter {
     if (domain !== "" && (account.isEnabled || defaultDomains?.[account.name] !== domain)) {
       const ofDomain = `$JS.${domain}.API.`;
       const subjects = isSystem ? systemSubjects : domainSubjects;
-      const patterns = subjects.map((subject) => ofDomain + subject);
-      subscriptions.push(...this.#listen(account, 3, patterns));
+      subscriptions.push(...this.#listen(account, ofDomain, 3, subjects));
       if (!isSystem) {
         subscriptions.push(forwardPulls(this.#context, accountClient, ofDomain));
       }
@@ -101,16 +109,25 @@ export class ApiRouter {
     this.#open.set(account, subscriptions);
   }
 
-  /** `skipped` is the number of subject tokens up to and including "API". */
-  #listen(account: ApiAccount, skipped: number, patterns: readonly string[]): Disposable[] {
+  /** `skipped` is the number of tokens in the prefix. */
+  #listen(
+    account: ApiAccount,
+    prefix: string,
+    skipped: number,
+    subjects: readonly string[],
+  ): Disposable[] {
     const inCluster: readonly Delivery[] = account.isSystem ? ["broadcast", "queue"] : ["queue"];
     const deliveries: readonly Delivery[] = this.#dispatch === null ? ["only"] : inCluster;
     return deliveries.flatMap((delivery) => {
       const deliver = (message: PassingMessage): void =>
         this.#accept(account, message, skipped, delivery);
       const queue = delivery === "queue" ? acceptQueue : undefined;
-      return patterns.map((pattern) =>
-        account.accountClient.subscribe(pattern, { deliver, loadLabel: apiRoutingLabel }, queue),
+      return (delivery === "broadcast" ? broadcastSubjects : subjects).map((subject) =>
+        account.accountClient.subscribe(
+          prefix + subject,
+          { deliver, loadLabel: apiRoutingLabel },
+          queue,
+        ),
       );
     });
   }
@@ -129,7 +146,8 @@ export class ApiRouter {
     if (account.isSystem && watch.isCopy(reply)) {
       return;
     }
-    const relayed = account.isSystem ? this.#relayedFor(message) : null;
+    const headers = textAt(message.bytes, message.headerStart, message.headerLength);
+    const relayed = account.isSystem ? this.#relayedFor(message, headers) : null;
     // A request that came through a service import is for the account that exports the service.
     const name = relayed === null ? account.name : String(relayed.svc ?? relayed.acc);
     const tokens = subject.split(".").slice(skipped);
@@ -158,7 +176,7 @@ export class ApiRouter {
         subject,
         skipped,
         text: message.bodyLength === 0 ? "" : decoder.decode(message.body),
-        headers: textAt(message.headers, 0, message.headerLength),
+        headers: headersToPassOn(headers, relayed),
         client: relayed ?? (isClientWanted ? requester(message, name) : null),
         isRelayed: relayed !== null,
         purged: 0,
@@ -184,16 +202,11 @@ export class ApiRouter {
     load.end(span);
   }
 
-  /**
-   * Every server receives each request of a cluster, and a client's requests repeat the same
-   * header.
-   */
-  #relayedFor(message: PassingMessage): ClientInfo | null {
-    const { bytes, headerStart, headerLength } = message;
-    if (headerLength > maxCachedHeaderBytes) {
+  /** A client's requests repeat the same header. */
+  #relayedFor(message: PassingMessage, headers: string): ClientInfo | null {
+    if (message.headerLength > maxCachedHeaderBytes) {
       return relayedFor(message);
     }
-    const headers = textAt(bytes, headerStart, headerLength);
     let client = this.#clients.get(headers);
     if (client === undefined) {
       if (this.#clients.size >= maxCachedClients) {
@@ -205,10 +218,7 @@ export class ApiRouter {
     return client;
   }
 
-  /**
-   * Exactly one server accepts a request: the client's own if it can, otherwise one member of the
-   * queue group.
-   */
+  /** In a cluster, exactly one server accepts a request, unless all of them execute it. */
   #isAcceptedHere({ scope }: Route, relayed: ClientInfo | null, delivery: Delivery): boolean {
     const origin = typeof relayed?.server === "string" ? relayed.server : "";
     const isOwn = origin === this.#context.serverName;
@@ -217,9 +227,9 @@ export class ApiRouter {
       return !isOwn;
     }
     if (delivery === "broadcast") {
-      return isOwn || scope === "each";
+      return scope === "each";
     }
-    return scope !== "each" && !isOwn && this.#dispatch?.acceptsOwnRequests(origin) === false;
+    return scope !== "each" && (isOwn || this.#dispatch?.acceptsOutsideQueue(origin) === false);
   }
 
   #conclude(
@@ -263,6 +273,12 @@ export class ApiRouter {
       this.#delayed.delay({ type, json: reply.json, account, clientServer }, () => finish(reply));
     }
   }
+}
+
+/** Leaves out a block that has only the request info header, whose content is `relayed`. */
+function headersToPassOn(block: string, relayed: ClientInfo | null): string {
+  const secondLineEnd = block.indexOf("\n", block.indexOf("\n") + 1);
+  return relayed !== null && secondLineEnd === block.length - "\n\r\n".length ? "" : block;
 }
 
 /** The original client of a relayed request, from its request info header; null if it has none. */

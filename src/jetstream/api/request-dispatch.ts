@@ -116,8 +116,11 @@ export interface Execution {
 export type Execute<Operation> = (request: RoutedRequest<Operation>, execution: Execution) => void;
 
 export interface RequestDispatch {
-  /** Whether this other server accepts the requests of its own clients. */
-  acceptsOwnRequests(serverName: string): boolean;
+  /**
+   * Whether this other server accepts the requests of its own clients although the queue group has
+   * picked another server. Releases up to 2.0.0 do.
+   */
+  acceptsOutsideQueue(serverName: string): boolean;
   /** Has the request executed at most once unless it `isReadOnly`, and calls `onResult` once. */
   send(request: RoutedRequest, onResult: (result: DispatchResult) => void): void;
 }

@@ -35,8 +35,8 @@ import type { RequestRouting } from "./request-routing.ts";
 /** Followed by a peer id. The subscription shows that the server takes offers. */
 const peerPrefix = "$MIDGE.API.PEER.";
 /**
- * Followed by a hash of domain and server name. Nothing is published here: the subscription is the
- * advertisement.
+ * Followed by a hash of domain and server name. Nothing is published here. Releases up to 2.0.0
+ * subscribe to advertise that they accept their own clients' requests outside the queue group.
  */
 const ownerPrefix = "$MIDGE.API.OWNER.";
 /** A change that is committed is waited for longer: the stream may have to be copied first. */
@@ -46,6 +46,8 @@ const confirmWaitMillis = 10_000;
  * lost.
  */
 const responseWaitMillis = 120_000;
+/** No request is late before this, which saves looking up its stream. */
+const minTimeoutMillis = Math.min(confirmWaitMillis, apiElectionWaitMillis, apiLeaderWaitMillis);
 const minRetryMillis = 2;
 const maxRetryMillis = 50;
 const watchMillis = 50;
@@ -96,7 +98,6 @@ interface Running {
 export class ClusterDispatch implements RequestDispatch, Disposable {
   readonly #deps: ClusterDispatchDeps;
   readonly #subscription: Disposable;
-  #advertisement: Disposable | null = null;
   /** Declined, or without a destination; in order of arrival. */
   readonly #waiting: Owned[] = [];
   /** Offered to another server, by attempt id. */
@@ -112,7 +113,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   #requests = 0;
   #requestBytes = 0;
   #lastAttempt = 0;
-  #isRetiring = false;
+  #phase: "closed" | "serving" | "retiring" = "closed";
   #isDisposed = false;
 
   constructor(deps: ClusterDispatchDeps) {
@@ -125,9 +126,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
   /** Call when the API's subscriptions exist. Until then this server declines all requests. */
   start(): void {
-    const { systemClient, tokenOf, serverName } = this.#deps;
-    const subject = ownerPrefix + tokenOf(serverName);
-    this.#advertisement = systemClient.subscribe(subject, { deliver: () => undefined });
+    this.#phase = "serving";
   }
 
   /**
@@ -135,9 +134,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
    * requests that this server has.
    */
   retire(): () => boolean {
-    this.#isRetiring = this.#advertisement !== null;
-    this.#advertisement?.[Symbol.dispose]();
-    this.#advertisement = null;
+    this.#phase = this.#phase === "serving" ? "retiring" : "closed";
     const { clock } = this.#deps;
     const endMillis = clock.monotonicMillis() + maxStopApiMillis;
     return () => this.#requests + this.#running.size > 0 && clock.monotonicMillis() < endMillis;
@@ -153,7 +150,6 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       this.#post(peer, { stopped: this.#deps.self });
     }
     this.#subscription[Symbol.dispose]();
-    this.#advertisement?.[Symbol.dispose]();
     this.#retryTimer.close();
     this.#watchTimer.close();
     const owned = [...this.#waiting.splice(0), ...this.#offered.values().map((one) => one.owned)];
@@ -163,7 +159,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     }
   }
 
-  acceptsOwnRequests(serverName: string): boolean {
+  acceptsOutsideQueue(serverName: string): boolean {
     const { systemClient, tokenOf } = this.#deps;
     return systemClient.hasListener(ownerPrefix + tokenOf(serverName));
   }
@@ -190,12 +186,13 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   }
 
   #attempt(owned: Owned): void {
-    const destination = this.#deps.routing.destinationOf(owned.request, this.#isLate(owned));
-    const suspect = this.#takeSuspect(owned);
+    const isLate = this.#isLate(owned);
+    const destination = this.#deps.routing.destinationOf(owned.request, isLate);
+    const suspect = isLate ? this.#takeSuspect(owned) : undefined;
     if (suspect !== undefined) {
       this.#offer(owned, suspect, true);
     } else if (destination.kind === "here") {
-      this.#run(owned.request, destination.epoch, this.#isLate(owned), (response) =>
+      this.#run(owned.request, destination.epoch, isLate, (response) =>
         this.#settle(owned, response),
       );
     } else if (destination.kind === "peers") {
@@ -216,7 +213,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
    * better reason.
    */
   #takeSuspect(owned: Owned): PeerId | undefined {
-    if (owned.hasBeenLate || !isOfStream(owned.request) || !this.#isLate(owned)) {
+    if (owned.hasBeenLate || !isOfStream(owned.request)) {
       return undefined;
     }
     owned.hasBeenLate = true;
@@ -298,7 +295,8 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   }
 
   #isLate({ request, sinceMillis }: Owned): boolean {
-    return this.#deps.clock.monotonicMillis() - sinceMillis > this.#timeoutOf(request);
+    const waitedMillis = this.#deps.clock.monotonicMillis() - sinceMillis;
+    return waitedMillis > minTimeoutMillis && waitedMillis > this.#timeoutOf(request);
   }
 
   #timeoutOf(request: RoutedRequest): number {
@@ -337,7 +335,8 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   #consider(request: RoutedRequest, isLate: boolean, respond: (response: Response) => void): void {
     // A stopping server can become the first leader of a stream whose creation it is waiting for.
     const isAccepted =
-      this.#advertisement !== null || (this.#isRetiring && request.operation.kind === "confirm");
+      this.#phase === "serving" ||
+      (this.#phase === "retiring" && request.operation.kind === "confirm");
     const destination = isAccepted ? this.#deps.routing.destinationOf(request, isLate) : null;
     const mustWait = !isLate && this.#deps.routing.mustCatchUp(request);
     if (destination === null || destination.kind === "wait" || mustWait) {

@@ -2,6 +2,9 @@
 // during leader changes.
 
 import { expect, test } from "bun:test";
+import { assert, required } from "../../../../src/base/assert.ts";
+import { nameHash } from "../../../../src/config/account-hashes.ts";
+import { headerBlock } from "../../../../src/protocol/headers.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
@@ -150,5 +153,49 @@ test("a request sent right after a stream's leader is killed is answered by the 
     await cluster.pause(3000);
     expect([...questions.answers.values()].filter((all) => all.length !== 1)).toEqual([]);
     expect(new Set(questions.of("STREAM.INFO.S").map(codeOf))).toEqual(new Set([0]));
+  });
+}, 60_000);
+
+test("a request is not sent to a server that neither accepts nor executes it", async () => {
+  const cluster = new StreamCluster(24);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S" }, success);
+    const listeners = (subject: string): number => {
+      const { broker, accounts } = required(cluster.server(0), "the server");
+      const { fabric, account } = broker.internalClient(required(accounts.system, "the account"));
+      return fabric.match(account, subject).filter(({ queue }) => queue === "").length;
+    };
+    expect(listeners("$JS.API.STREAM.INFO.S")).toBe(0);
+    expect(listeners("$JS.API.META.RESCUE")).toBe(3);
+  });
+}, 60_000);
+
+test("a request that names another server is accepted, unless that server accepts it itself", async () => {
+  const cluster = new StreamCluster(25);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S" }, success);
+    const [named, entry] = [0, 1].map((at) => {
+      const server = required(cluster.server(at), "the server");
+      const system = required(server.accounts.system, "the account");
+      return { server, client: server.broker.internalClient(system) };
+    });
+    assert(named !== undefined && entry !== undefined, "two servers run");
+    const { name, host, accounts } = named.server;
+    const info = JSON.stringify({ acc: accounts.global.name, server: name });
+    const headers = headerBlock([["Nats-Request-Info", info]]);
+    let replies = 0;
+    using _ = entry.client.subscribe("answer", { deliver: () => void replies++ });
+    const request = async (): Promise<void> => {
+      await cluster.pause(100);
+      entry.client.publish("$JS.API.STREAM.INFO.S", "", { reply: "answer", headers });
+      await cluster.pause(1000);
+    };
+    await request();
+    expect(replies).toBe(1);
+    // Releases up to 2.0.0 advertise this, and receive all requests.
+    const owner = `$MIDGE.API.OWNER.${nameHash(host.crypto, ` ${name}`)}`;
+    using _earlier = named.client.subscribe(owner, { deliver: () => undefined });
+    await request();
+    expect(replies).toBe(1);
   });
 }, 60_000);
