@@ -448,7 +448,8 @@ export class MetaCatalog implements StreamCatalog {
     const finish = (error: ApiError | null): void =>
       reply(error === null ? {} : { error: errorJson(error) });
     const known = this.#find(account, stream);
-    const local = known && this.#deps.local.configured(known);
+    // A confirmation waits here for the commit, which costs less than being offered again.
+    const local = known && this.#deps.local.configured(known, operation.kind === "confirm");
     if (known === null) {
       // It was deleted under a later meta leader, so its info is no longer available.
       finish(apiErrors.clusterNotAvail);

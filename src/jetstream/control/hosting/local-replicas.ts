@@ -131,14 +131,24 @@ export class LocalReplicas implements ReplicaHost {
     return kind === "opening" || kind === "promoting" || kind === "demoting";
   }
 
-  /** The stream, if this server leads it and has applied this assignment. */
-  configured({ placed: { stream }, config }: DecodedStream): AccountStream | null {
+  /**
+   * The stream, if this server leads it and has applied this assignment. With `mayBeProposed`, it
+   * is enough that the assignment is proposed to the stream's group.
+   */
+  configured(
+    { placed: { stream }, config }: DecodedStream,
+    mayBeProposed: boolean,
+  ): AccountStream | null {
     const state = this.#registry.named({ account: stream.account, stream: stream.name })?.state;
     if (state?.kind === "standalone") {
       return state.description === stream.description ? state.local : null;
     }
-    const isLeader = state?.kind === "replicated" && state.replicated.isLeading;
-    return isLeader && sameStreamConfig(state.local.access.config, config) ? state.local : null;
+    if (state?.kind !== "replicated" || !state.replicated.isLeading) {
+      return null;
+    }
+    const { local } = state;
+    const present = mayBeProposed ? local.latestConfig : local.access.config;
+    return sameStreamConfig(present, config) ? local : null;
   }
 
   /** No stream has this name here, and no files of one are left. */
