@@ -6,7 +6,8 @@ const escapes = /\\(?:\\|ud[89ab][\da-f]{2}\\ud[c-f][\da-f]{2}|(ud[89a-f][\da-f]
 
 export function withoutLoneSurrogates(json: string): string {
   const text = json.toWellFormed();
-  return text.includes("\\")
+  // JSON inside a JSON string has many escapes, but seldom one of this kind.
+  return text.includes("\\ud") || text.includes("\\uD")
     ? text.replace(escapes, (all, lone?: string) => (lone === undefined ? all : "\\ufffd"))
     : text;
 }

@@ -110,18 +110,26 @@ const textFields: ReadonlySet<string> = new Set(
 );
 
 /** Fields that this server does not know are passed on unread. */
-function hasRightType([name, value]: readonly [string, unknown]): boolean {
+function hasRightType(name: string, value: unknown): boolean {
   if (name === "alts" || name === "tags") {
     return Array.isArray(value) && value.every((item) => typeof item === "string");
   }
   if (name === "id" || name === "rtt") {
     return Number.isFinite(value);
   }
-  return !textFields.has(name) || typeof value === "string";
+  return typeof value === "string" || !textFields.has(name);
 }
 
 export function isClientInfo(value: unknown): value is ClientInfo {
-  return isJsonObject(value) && Object.entries(value).every(hasRightType);
+  if (!isJsonObject(value)) {
+    return false;
+  }
+  for (const name in value) {
+    if (!hasRightType(name, value[name])) {
+      return false;
+    }
+  }
+  return true;
 }
 
 /**
@@ -131,7 +139,11 @@ export function isClientInfo(value: unknown): value is ClientInfo {
  */
 export function readClientInfo(header: string): ClientInfo | null {
   const parsed = parseJsonObject(header);
-  const info = parsed.ok && Object.fromEntries(Object.entries(parsed.value).filter(hasRightType));
+  const info =
+    parsed.ok &&
+    Object.fromEntries(
+      Object.entries(parsed.value).filter(([name, value]) => hasRightType(name, value)),
+    );
   return isClientInfo(info) ? info : null;
 }
 

@@ -365,6 +365,12 @@ export class ApiCall {
       }
     }
     this.#publish(json, headers);
+    if (this.account.accountClient.hasInterest(auditSubject)) {
+      this.#audit(json);
+    }
+  }
+
+  #audit(json: string): void {
     this.account.advisories.send(auditSubject, auditType, {
       server: this.context.serverName,
       client: this.client,

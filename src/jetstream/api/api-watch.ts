@@ -36,7 +36,9 @@ export class ApiWatch {
   }
 
   copyReply(subject: string, json: string): void {
-    this.#accountClient.publish(subject, json);
+    if (this.#accountClient.hasInterest(subject)) {
+      this.#accountClient.publish(subject, json);
+    }
   }
 
   /**

@@ -50,10 +50,26 @@ export interface StreamInfoRequest {
  * date.
  */
 const listedConfigs: WeakMap<StreamConfig, object> = new WeakMap();
+const reportedConfigs: WeakMap<StreamConfig, { version: string; json: object }> = new WeakMap();
 
 /** The `config` block for lists, which monitoring tools poll. */
 export function listedConfigJson(config: StreamConfig): object {
   return listedConfigs.getOrInsertComputed(config, streamConfigJson);
+}
+
+/** The `config` block for replies about one stream. `status` is added to its metadata. */
+function reportedConfigJson(context: ApiContext, config: StreamConfig, status?: Metadata): object {
+  const { version } = context;
+  const known = status === undefined ? reportedConfigs.get(config) : undefined;
+  if (known?.version === version) {
+    return known.json;
+  }
+  const metadata = reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context);
+  const json = streamConfigJson({ ...config, metadata: { ...metadata, ...status } });
+  if (status === undefined) {
+    reportedConfigs.set(config, { version, json });
+  }
+  return json;
 }
 
 export function streamInfoJson(
@@ -66,15 +82,11 @@ export function streamInfoJson(
   const { form } = wanted;
   const mirror = stream.mirrorStatus();
   const tier = form === "info" ? tieredStorageJson(access) : undefined;
-  const metadata = (): Metadata => ({
-    ...reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context),
-    ...(tier && context.settings.options.hasStatusInMetadata && tierStatusMetadata(tier)),
-  });
+  const status =
+    tier && context.settings.options.hasStatusInMetadata ? tierStatusMetadata(tier) : undefined;
   return {
     config:
-      form === "list"
-        ? listedConfigJson(config)
-        : streamConfigJson({ ...config, metadata: metadata() }),
+      form === "list" ? listedConfigJson(config) : reportedConfigJson(context, config, status),
     created: goTime(access.createdNanos),
     state: stateJson(stream, wanted),
     domain: form === "create" ? undefined : omitEmpty(context.settings.domain),
@@ -97,9 +109,8 @@ export function unavailableStreamJson(
   context: ApiContext,
   { config, createdNanos }: StreamDescription,
 ): object {
-  const metadata = reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context);
   return {
-    config: streamConfigJson({ ...config, metadata }),
+    config: reportedConfigJson(context, config),
     created: goTime(createdNanos),
     state: {},
     ts: goTime(context.clock.wallNanos()),

@@ -136,7 +136,8 @@ export class RequestRouting {
 
   /** Whether every server with a replica of the stream is down. */
   isOffline({ replicas, leaving }: PlacedStream): boolean {
-    return ![...replicas, ...leaving].some((id) => this.#isAlive(id));
+    const isAlive = (id: ReplicaId): boolean => this.#isAlive(id);
+    return !replicas.some(isAlive) && !leaving.some(isAlive);
   }
 
   get #followsMeta(): boolean {

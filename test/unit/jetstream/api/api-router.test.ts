@@ -173,6 +173,7 @@ test("system account clients can observe API requests and responses", () => {
   stage.ask("$JS.API.STREAM.INFO.S", "{}");
   expect(stage.system.accountClient.published).toEqual([]);
   stage.hasWatchers = true;
+  stage.system.accountClient.interest.add("_R_.WATCH.1");
   const answer = stage.ask("$JS.API.STREAM.INFO.S", "{}");
   const [request, shown] = stage.system.accountClient.published;
   expect(request).toEqual({ subject: "$JS.API.STREAM.INFO.S", body: "{}" });
