@@ -438,8 +438,8 @@ describe("a storage failure", () => {
     rig.create({});
     const journals: StateJournal[] = [];
     const open = rig.stores.openConsumer.bind(rig.stores);
-    rig.stores.openConsumer = (where, name, storage): StateJournal => {
-      const journal = open(where, name, storage);
+    rig.stores.openConsumer = (where, name): StateJournal => {
+      const journal = open(where, name);
       journals.push(journal);
       return journal;
     };
