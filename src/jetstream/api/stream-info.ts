@@ -2,10 +2,9 @@
 // its mirror and sources.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { goTime, zeroTime } from "../../formats/go-time.ts";
+import { goTime, goTimeOfMicros, zeroTime } from "../../formats/go-time.ts";
 import { EncodedJson, GradualValue } from "../../formats/gradual-json.ts";
 import { JsonCounts } from "../../formats/json-counts.ts";
 import { SubjectBytes, WalkPosition } from "../../subjects/subject-walk.ts";
@@ -245,9 +244,7 @@ export function sourceStatusJson(status: SourceStatus): object {
  * Formats a stored timestamp (microseconds and remaining nanoseconds). 0 becomes Go's zero time.
  */
 export function timeOf(micros: number, restNanos: number): string {
-  return micros === 0 && restNanos === 0
-    ? zeroTime
-    : goTime(BigInt(micros) * bigNanosPerMicro + BigInt(restNanos));
+  return micros === 0 && restNanos === 0 ? zeroTime : goTimeOfMicros(micros, restNanos);
 }
 
 /** Lists the sequences that are deleted now, when the reply is encoded. */
