@@ -15,17 +15,22 @@ function success(reply: Received): true | null {
   return reply.body.includes('"config"') || null;
 }
 
+function leaderOf(reply: Received): string | null {
+  return reply.body === "" ? null : (JSON.parse(reply.body).cluster?.leader ?? null);
+}
+
 const cluster: StreamCluster = new StreamCluster(1);
 await cluster.play(async () => {
   const stream = { name: "S", subjects: ["s.>"], num_replicas: 3, max_msgs: messages / 2 };
   const config = { durable_name: "w", deliver_subject: "work", ack_policy: "explicit" };
-  const worker = cluster.client(1);
+  const leader = await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, leaderOf);
+  // On another server, the worker's traffic would also cross a route, which allocates more.
+  const worker = cluster.client(cluster.at(leader));
   let received = 0;
   worker.subscribe("work", ({ reply }) => {
     received++;
     worker.publish(reply, "");
   });
-  await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
   await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.w", { stream_name: "S", config }, success);
   cluster.delayAll(0.1);
   cluster.limitSyncs(1);
