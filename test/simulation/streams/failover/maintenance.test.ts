@@ -465,13 +465,13 @@ test("beside a server without holds nothing is held, and no acknowledged publish
     await prepare(cluster);
     const applications = await runDuring(cluster, clientsAt(cluster, [0, 1, 2]), async () => {
       const before = await leaderOf(cluster);
-      await cluster.ask(cluster.client(0), "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
-      await cluster.pause(900);
       // An acknowledgement that is logged during the transfer makes the transferee lose its
-      // election.
-      if ((await leaderOf(cluster)) === before) {
-        await stepDown(cluster);
+      // election, which happens in about a third of the attempts.
+      for (let left = 10; left > 0 && (await leaderOf(cluster)) === before; left--) {
+        await cluster.ask(cluster.client(0), "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
+        await cluster.pause(900);
       }
+      expect(await leaderOf(cluster)).not.toBe(before);
     });
     const stored = await storedBodies(cluster, cluster.client(0));
     expect(holds).not.toHaveBeenCalled();
