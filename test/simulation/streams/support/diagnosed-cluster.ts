@@ -83,8 +83,11 @@ export class DiagnosedCluster extends ConfiguredServers {
   async expectHealthy(indexes: readonly number[] = three): Promise<void> {
     for (const index of indexes) {
       const findings = await this.doctor(index);
-      // A stream has no leader for a moment while the balancer moves it.
-      const isMoving = findings.some(({ check }) => check === "stream_no_quorum");
+      // While the balancer moves a stream, it has no leader for a moment, and then one that is
+      // still applying the earlier entries.
+      const isMoving = findings.some(
+        ({ check }) => check === "stream_no_quorum" || check === "replica_lagging",
+      );
       if (isMoving) {
         await this.run(freshDiagnosisMillis);
       }
