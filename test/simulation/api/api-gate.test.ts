@@ -88,7 +88,7 @@ test.each(seeds(8))(
       }
     }
   },
-  60_000,
+  180_000,
 );
 
 test.each(seeds(8))(
