@@ -371,6 +371,9 @@ test("an outage does not count as a round trip, which would delay the next failo
 test("a hub repeats the gets that it has sent to a frozen server of a leaf cluster", () =>
   play(linked(1, "leafnodes"), {}, async (cluster, leader) => {
     cluster.machine(leader).freeze("running");
+    // A last PING that arrived after the gets would count as a sign of life, and the hub would not
+    // probe the link until it sends another message.
+    await cluster.pause(50);
     const gets = Array.from({ length: 30 }, () =>
       cluster.client(0).request("$JS.API.DIRECT.GET.S.s.fixed", "", "", 5000),
     );
