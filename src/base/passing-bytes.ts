@@ -3,7 +3,7 @@
 
 import { utf8Bytes } from "./text.ts";
 
-/** A longer text gets an array of its own. */
+/** The size of the shared buffer. A longer text is encoded into a new array. */
 export const maxPassingBytes: number = 1024 * 1024;
 
 const encoder: TextEncoder = new TextEncoder();

@@ -12,7 +12,7 @@ import { goJson } from "./go-json.ts";
  */
 const batchLength = 6000;
 const maxBatchItems = 64;
-/** A text of this length is a piece of its own, because joining it to another would copy it. */
+/** A text of at least this length is output separately, because concatenation would copy it. */
 const minOwnPieceLength = 256;
 
 /** What `GradualList.reader` returns after the last item. */

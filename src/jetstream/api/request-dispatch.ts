@@ -117,7 +117,7 @@ export type Execute<Operation> = (request: RoutedRequest<Operation>, execution: 
 
 export interface RequestDispatch {
   /**
-   * Whether this other server accepts the requests of its own clients although the queue group has
+   * Whether the named server accepts requests from its local clients even if the queue group has
    * picked another server. Releases up to 2.0.0 do.
    */
   acceptsOutsideQueue(serverName: string): boolean;
