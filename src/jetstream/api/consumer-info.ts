@@ -27,17 +27,19 @@ const listedConfigs: WeakMap<ConsumerConfig, object> = new WeakMap();
 
 /**
  * Calls `reply` with the consumer's info once its pending messages are counted. Ends the request if
- * the consumer stops first.
+ * the consumer stops first. The oldest unfinished message may take a search, so the replies to
+ * changes omit it.
  */
 export function withConsumerInfo(
   call: ApiCall,
   stream: ApiStream,
   consumer: ApiConsumer,
   reply: (info: Readonly<Record<string, unknown>>) => void,
+  hasOldest = false,
 ): void {
   const onCounted = (isStopped: boolean): void => {
     if (!isStopped) {
-      reply(consumerInfoJson(call.context, stream, consumer));
+      reply(consumerInfoJson(call.context, stream, consumer, false, consumer.status(), hasOldest));
     } else {
       // The consumer may only have moved to another leader, so clients must retry.
       call.refuse(apiErrors.clusterNotAvail);
@@ -56,12 +58,13 @@ export function consumerInfoJson(
   consumer: ApiConsumer,
   isList = false,
   status: ConsumerStatus = consumer.status(),
+  hasOldest = true,
 ): Readonly<Record<string, unknown>> {
   const { access } = stream;
   const config = withStreamReplicas(consumer.config, access.config);
   const replicas = replicasOf(access, config);
   const { keyOrder, deadLetters } = status;
-  const oldest = consumer.oldestUnfinished?.();
+  const oldest = hasOldest ? consumer.oldestUnfinished?.() : null;
   const repeated = context.settings.options.hasStatusInMetadata ? status : null;
   const shown = isList
     ? config.metadata

@@ -41,7 +41,7 @@ const consumerOrders: WeakMap<ApiStream, NameOrder> = new WeakMap();
 export function consumerInfo(call: ApiCall): void {
   const found = consumerOf(call);
   if (found !== null) {
-    withConsumerInfo(call, found.stream, found.consumer, (info) => call.answer(info));
+    withConsumerInfo(call, found.stream, found.consumer, (info) => call.answer(info), true);
   }
 }
 

@@ -535,7 +535,6 @@ export class Consumer implements StreamListener, CoreOwner {
     return limitUseOf(this.#core, this.#oldest, minShare);
   }
 
-  /** The reply that creates a consumer has no age, so that a watcher's start costs no search. */
   oldestUnfinished(): OldestUnfinished | null {
     if (!this.#hasBegun || !this.#isRunning) {
       return null;

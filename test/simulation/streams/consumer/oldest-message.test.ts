@@ -77,6 +77,17 @@ test("another filter replaces the message that was found", async () => {
   await expectOldest(world, 1, 0);
 });
 
+test("the reply to a reset has no age, and the next info has that of the new start", async () => {
+  const world = await MonitoredConsumers.with({});
+  await world.consumer("c", { filter_subject: "t.a" });
+  await world.publish("t.a", 3);
+  await world.take("c", 3);
+  const reply = await world.request(0, "$JS.API.CONSUMER.RESET.T.c", { seq: 2 });
+  expect(reply).toMatchObject({ reset_seq: 2, num_pending: 2 });
+  expect(reply).not.toHaveProperty("oldest_unfinished");
+  await expectOldest(world, 2, 0);
+});
+
 test("a scrape loads uncached messages in the background, and only once", async () => {
   const world = await MonitoredConsumers.with({ subjects: ["t.>"] });
   const filters = ["t.>", "t.b.0", "t.*.1"];
