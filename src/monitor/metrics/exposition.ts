@@ -59,7 +59,9 @@ export class Exposition {
     const samples: { readonly labels: string; readonly values: readonly (number | null)[] }[] = [];
     for (const row of rows) {
       if (row !== null) {
-        samples.push({ labels: labelsOf(row), values: readers.map((read) => read(row)) });
+        // Each line copies the labels, which is cheapest from the flat string that `join` returns.
+        const labels = ["{", labelsOf(row), "} "].join("");
+        samples.push({ labels, values: readers.map((read) => read(row)) });
       }
       yield "";
     }
@@ -70,7 +72,7 @@ export class Exposition {
       for (const { labels, values } of samples) {
         const value = values[index] ?? null;
         if (value !== null) {
-          text += `${name}{${labels}} ${numberText(value)}\n`;
+          text += `${name}${labels}${numberText(value)}\n`;
         }
         if (text.length > pieceLength) {
           yield text;

@@ -286,12 +286,12 @@ const damageColumns: Columns<StreamRow> = {
 
 function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
   const { exposition, jetStream } = scrape;
-  yield* exposition.table(`${jetStream}_stream_`, streamColumns, rows, (row) => row.labels);
-  yield* exposition.table("midge_stream_", damageColumns, rows, (row) => row.labels);
+  yield* exposition.table(`${jetStream}_stream_`, streamColumns, rows, labelsOf);
+  yield* exposition.table("midge_stream_", damageColumns, rows, labelsOf);
   const tiered = rows
     .values()
     .map(({ access, labels }) => (access.tiering ? { ...access.tiering.status, labels } : null));
-  yield* exposition.table("midge_stream_tier_", tierColumns, tiered, (row) => row.labels);
+  yield* exposition.table("midge_stream_tier_", tierColumns, tiered, labelsOf);
   yield* originMetrics(scrape, "source", rows, (stream) => stream.sourceStatus());
   yield* originMetrics(scrape, "mirror", rows, (stream) => {
     const mirror = stream.mirrorStatus();
@@ -411,6 +411,7 @@ function replicaTable(
 interface ConsumerRow extends ConsumerStatus {
   readonly consumer: ApiConsumer;
   readonly of: StreamRow;
+  readonly labels: Labels;
   readonly oldestSeconds: number | null;
 }
 
@@ -481,9 +482,8 @@ const topKeyColumns: Columns<TopKeyRow> = {
   in_flight_messages: ["Unacknowledged messages of the key with this rank", (one) => one.inFlight],
 };
 
-function topKeyRows(row: ConsumerRow): readonly TopKeyRow[] {
-  const labels = consumerLabels(row);
-  return (row.fair?.topKeys ?? []).map(({ waiting, inFlight }, at) => ({
+function topKeyRows({ fair, labels }: ConsumerRow): readonly TopKeyRow[] {
+  return (fair?.topKeys ?? []).map(({ waiting, inFlight }, at) => ({
     waiting,
     inFlight,
     labels: `${labels},${labelled({ rank: String(at + 1) })}`,
@@ -514,25 +514,33 @@ function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Genera
         yield "";
       }
       const oldestSeconds = one.consumer.oldestUnfinished?.()?.seconds ?? null;
-      rows.push({ ...one.consumer.status(false), ...one, oldestSeconds });
+      const labels = consumerLabels(one.consumer, one.of);
+      rows.push({ ...one.consumer.status(false), ...one, labels, oldestSeconds });
     }
     yield "";
   }
-  yield* exposition.table(`${jetStream}_consumer_`, consumerColumns(scrape), rows, consumerLabels);
-  yield* exposition.table("midge_consumer_", extensionColumns, rows, consumerLabels);
+  yield* exposition.table(`${jetStream}_consumer_`, consumerColumns(scrape), rows, labelsOf);
+  yield* exposition.table("midge_consumer_", extensionColumns, rows, labelsOf);
   const ordered = rows
     .values()
     .map((row) => (row.keyOrder && row.of.isLeader ? { ...row.keyOrder, row } : null));
-  yield* exposition.table("midge_consumer_order_", keyOrderColumns, ordered, ({ row }) =>
-    consumerLabels(row),
+  yield* exposition.table(
+    "midge_consumer_order_",
+    keyOrderColumns,
+    ordered,
+    ({ row }) => row.labels,
   );
   const fair = rows.filter((row) => row.fair && row.of.isLeader);
-  yield* exposition.table("midge_consumer_fair_", fairColumns, fair, consumerLabels);
+  yield* exposition.table("midge_consumer_fair_", fairColumns, fair, labelsOf);
   const topKeys = fair.values().flatMap(topKeyRows);
-  yield* exposition.table("midge_consumer_fair_key_", topKeyColumns, topKeys, (one) => one.labels);
+  yield* exposition.table("midge_consumer_fair_key_", topKeyColumns, topKeys, labelsOf);
 }
 
-function consumerLabels({ consumer, of: { labels, leader, isLeader } }: ConsumerRow): Labels {
+function labelsOf(row: { readonly labels: Labels }): Labels {
+  return row.labels;
+}
+
+function consumerLabels(consumer: ApiConsumer, { labels, leader, isLeader }: StreamRow): Labels {
   const names = labelled({
     consumer_name: consumer.name,
     consumer_leader: leader,
