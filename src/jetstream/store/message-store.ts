@@ -440,9 +440,10 @@ export interface MessageStore {
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
   /**
    * Returns the first message from `from` on whose timestamp is at least `timeMicros`, or
-   * `lastSequence` + 1 if there is none. Timestamps need not ascend.
+   * `lastSequence` + 1 if there is none. Timestamps need not ascend. It reads no message from
+   * `limit` on, and returns `limit` if it would have to.
    */
-  sequenceAt(timeMicros: number, from?: number, view?: MessageView): number;
+  sequenceAt(timeMicros: number, from?: number, view?: MessageView, limit?: number): number;
   /** Returns null if no message has the literal subject. */
   subjectTotals(subject: string): SubjectTotals | null;
   /**

@@ -188,6 +188,7 @@ export class Stream implements StreamCore {
       ...removing,
       committer,
       config,
+      scans: this.scans,
       limitRemovals: this.limitRemovals,
       listeners: () => [...this.#groups.listeners()],
       onUnreadable: () => this.#later.retry(),
@@ -260,6 +261,7 @@ export class Stream implements StreamCore {
   #makeExpiry(longWork: Pick<JobQueue, "add">): Expiry {
     return new Expiry({
       store: this.store,
+      scans: this.scans,
       protectedMessages: this.protectedMessages,
       limitRemovals: this.limitRemovals,
       view: this.#view,

@@ -535,8 +535,8 @@ export class FileStore implements MessageStore {
     return isFound;
   }
 
-  sequenceAt(timeMicros: number, from = 0, view?: MessageView): number {
-    return sequenceAtTime(this, timeMicros, from, view);
+  sequenceAt(timeMicros: number, from = 0, view?: MessageView, limit?: number): number {
+    return sequenceAtTime(this, timeMicros, from, view, limit);
   }
 
   saveShifts(): void {

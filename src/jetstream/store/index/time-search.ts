@@ -11,14 +11,17 @@ export function sequenceAtTime(
   timeMicros: number,
   from: number,
   view: MessageView = new MessageView(),
+  limit: number = Number.POSITIVE_INFINITY,
 ): number {
   const { state, times } = source.index;
   const start = Math.max(from, state.firstSequence);
   for (const span of times.candidates(timeMicros, start, state.lastSequence + 1)) {
+    const below = Math.min(span.below, limit);
     // A search starts again after a cold read, which a linear one cannot afford.
-    const found = firstIn(source, span, timeMicros, span.isMixed ? new MessageView() : view);
-    if (found < span.below) {
-      return found;
+    const spanView = span.isMixed ? new MessageView() : view;
+    const found = firstIn(source, { ...span, below }, timeMicros, spanView);
+    if (found < below || span.below > limit) {
+      return Math.min(found, limit);
     }
   }
   return state.lastSequence + 1;

@@ -207,8 +207,8 @@ export class MemoryStore implements MessageStore {
     return this.search.previous(filter, upTo, into);
   }
 
-  sequenceAt(timeMicros: number, from = 0): number {
-    return sequenceAtTime(this, timeMicros, from);
+  sequenceAt(timeMicros: number, from = 0, view?: MessageView, limit?: number): number {
+    return sequenceAtTime(this, timeMicros, from, view, limit);
   }
 
   subjectTotals(subject: string): SubjectTotals | null {

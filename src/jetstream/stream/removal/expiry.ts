@@ -12,7 +12,6 @@ import { headerBlock } from "../../../protocol/headers.ts";
 import { keepsExpired } from "../../../protocol/migration-copy.ts";
 import { endOfRange } from "../../store/index/search-costs.ts";
 import { endOfCached } from "../../store/message-reads.ts";
-import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
@@ -25,6 +24,7 @@ import type { RetentionView } from "../stream-view.ts";
 import type { LimitRemovals } from "./limit-removals.ts";
 import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
 import type { ProtectedMessages } from "./protected-messages.ts";
+import { loadOldest, type OldestLoadDeps } from "./range-loads.ts";
 import { TtlDeadlines } from "./ttl-deadlines.ts";
 
 /** The minimum timer delay. Messages that expire within it are removed together. */
@@ -46,8 +46,7 @@ const recheckMicros = 1_000_000;
 /** A message whose timestamp is in the future begins to age within this time. */
 const futureReviewMicros = 500_000;
 
-export interface ExpiryDeps {
-  readonly store: MessageStore;
+export interface ExpiryDeps extends OldestLoadDeps {
   readonly protectedMessages: ProtectedMessages;
   readonly limitRemovals: LimitRemovals;
   readonly view: StoredView;
@@ -79,6 +78,8 @@ export class Expiry {
   /** All messages below this sequence have `Nats-TTL: never`. */
   #agesFrom = 1;
   #maxAgeMicros = 0;
+  /** The messages below this sequence may be left for the next step of `max_age`. 0 if none are. */
+  #agedBelow = 0;
   /** The stream's last sequence at the previous step. */
   #lastSeen = 0;
   /** The markers that have been stored since the previous step began. */
@@ -221,12 +222,21 @@ export class Expiry {
     this.#disarm();
     this.#dueMicros = dueMicros;
     if (wait <= 0 && this.#isAdvancing) {
-      this.#timer = this.#continueSoon();
+      this.#timer = this.#loadAged() ?? this.#continueSoon();
       return;
     }
     this.#timer = this.#deps.timers.after(Math.max(minWaitMillis, Math.ceil(wait)), () =>
       this.#run(),
     );
+  }
+
+  /** Returns null if the next step need not wait for the disk. */
+  #loadAged(): Disposable | null {
+    const { firstSequence } = this.#deps.store.state;
+    const count = Math.min(maxUncheckedRemovals, this.#agedBelow - firstSequence);
+    return loadOldest(this.#deps, firstSequence, count, () => {
+      this.#timer = this.#continueSoon();
+    });
   }
 
   /** Continues expiry in the next turn that has time for background work. */
@@ -261,6 +271,7 @@ export class Expiry {
     const { proposed } = committer;
     this.#isUnreadable = false;
     this.#hasRemoved = false;
+    this.#agedBelow = 0;
     const result = attemptRead(() => this.#expireDue(this.#now(), isContinued));
     view.forgetExpired();
     if (result === "unavailable") {
@@ -446,7 +457,7 @@ export class Expiry {
     // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
     if (!this.#mayStay && !this.#needsChecks) {
-      this.#clearBelow(ages.firstSince(before), minUnchecked);
+      this.#clearAged(before, minUnchecked);
       return;
     }
     // A removed message stays in the store until its removal is committed, so the scan keeps its
@@ -466,17 +477,23 @@ export class Expiry {
     }
   }
 
-  #clearBelow(below: number, min: number): void {
-    const { store } = this.#deps;
+  #clearAged(before: number, min: number): void {
+    const { store, ages } = this.#deps;
     const { firstSequence, lastSequence } = store.state;
     if (lastSequence === 0) {
       return;
     }
+    const count = Math.max(min, maxUncheckedRemovals);
+    const end = endOfRange(store, firstSequence, count, lastSequence + 1);
+    // A search of the whole stream would read from disk in every step. In the tier, it needs fewer
+    // downloads than a search of each range.
+    const isLocal = firstSequence >= (store.tier?.firstLocalSequence ?? 0);
+    const below = ages.firstSince(before, isLocal ? end : lastSequence + 1);
     if (below > lastSequence) {
       this.#expireBelow(below);
     } else if (below > firstSequence) {
-      const end = endOfRange(store, firstSequence, Math.max(min, maxUncheckedRemovals), below);
-      this.#expireBelow(endOfCached(store, firstSequence + min, end));
+      this.#agedBelow = below < end ? below : lastSequence;
+      this.#expireBelow(endOfCached(store, firstSequence + min, Math.min(below, end)));
     }
   }
 

@@ -20,6 +20,7 @@ import type { StreamListener } from "../stream-listener.ts";
 import type { RetentionView } from "../stream-view.ts";
 import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
 import { type LimitRemovals, type StreamLimit, streamLimit } from "./limit-removals.ts";
+import { loadOldest, type OldestLoadDeps } from "./range-loads.ts";
 
 /**
  * The most subjects that one step compares with the per-subject limit. That takes about a
@@ -33,8 +34,7 @@ const denseShare = 16;
 
 const visited: MessageView = new MessageView();
 
-export interface LimitPlannerDeps {
-  readonly store: MessageStore;
+export interface LimitPlannerDeps extends OldestLoadDeps {
   readonly stored: RetentionView;
   readonly committer: Committer;
   readonly changes: GradualChanges;
@@ -171,10 +171,32 @@ export class LimitPlanner {
       return;
     }
     this.#isBehind = true;
-    this.#deps.changes.add(() => {
-      this.#isBehind = this.#deps.isAlive() && this.#step();
+    let hasWaited = false;
+    this.#deps.changes.add((resume) => {
+      const isAlive = this.#deps.isAlive();
+      hasWaited = isAlive && !hasWaited && this.#loadExcess(resume);
+      if (hasWaited) {
+        return "waiting";
+      }
+      this.#isBehind = isAlive && this.#step();
       return this.#isBehind;
     });
+  }
+
+  /** Returns true if the next step must wait for `onLoaded`. */
+  #loadExcess(onLoaded: () => void): boolean {
+    const config = this.#config;
+    const limit = this.#exceededLimit;
+    if (limit === null) {
+      return false;
+    }
+    const { firstSequence, messages, bytes } = this.#view;
+    const excess =
+      limit === streamLimit.maxMessages
+        ? messages - config.maxMessages
+        : Math.ceil(messages * (1 - config.maxBytes / bytes));
+    const maxCount = rangeMessages(this.#store.state, config, this.#deps.listeners().length, true);
+    return loadOldest(this.#deps, firstSequence, Math.min(excess, maxCount), onLoaded) !== null;
   }
 
   get #view(): RetentionView {

@@ -141,16 +141,16 @@ export class MessageAges {
   }
 
   /**
-   * Returns the first sequence that ages from `micros` or later.
-   * Throws UnreadableError.
+   * Returns the first sequence that ages from `micros` or later, or `limit` if the search has
+   * reached that. Throws UnreadableError.
    */
-  firstSince(micros: number): number {
+  firstSince(micros: number, limit: number): number {
     const { store } = this.#deps;
     const { lastSequence } = store.state;
     let from = store.state.firstSequence;
     while (from <= lastSequence) {
       const period = this.agingPeriodOf(from);
-      const found = store.sequenceAt(timestampIn(period, micros), from);
+      const found = store.sequenceAt(timestampIn(period, micros), from, undefined, limit);
       if (found < period.below) {
         return found;
       }

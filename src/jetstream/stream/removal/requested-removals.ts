@@ -19,7 +19,8 @@ import { stepWith } from "../scans.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "../stream-access.ts";
 import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "../stream-entry.ts";
 import { type GradualChanges, maxRemovalsPerStep, rangeMessages } from "./gradual-changes.ts";
-import { type Cut, cutBehind, firstKept, hasStoredHead, loadRange } from "./purge-plan.ts";
+import { type Cut, cutBehind, firstKept } from "./purge-plan.ts";
+import { hasStoredHead, loadRange } from "./range-loads.ts";
 
 export interface RemovalTarget {
   readonly store: MessageStore;

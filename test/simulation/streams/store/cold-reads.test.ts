@@ -446,6 +446,74 @@ test.each([{}, { num_replicas: 3 }])(
     }),
 );
 
+describe.each([{}, { num_replicas: 3 }])(
+  "lowering a limit over cold messages with %j",
+  (config) => {
+    const update = (limit: object): object => ({
+      name: "S",
+      subjects: ["s.>"],
+      allow_direct: true,
+      ...config,
+      ...limit,
+    });
+
+    test.each([
+      [{ max_msgs: 10 }, true],
+      [{ max_msgs: 10 }, false],
+      [{ max_bytes: 51_000 }, true],
+    ])("%j keeps the last ten (the page cache keeps pages: %p)", (limit, keepsPages) =>
+      play(config, async (stream) => {
+        stream.change({ keepsPages, loadMillis: 1 });
+        const { cluster, caches } = stream;
+        const response = await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", update(limit), succeeded);
+        expect(JSON.parse(response).state).toMatchObject({ messages: 10, first_seq: 591 });
+        // The leader blocks only in the first step, and for the new first message.
+        const ofLeader = Math.min(...caches.map((cache) => cache.blockingReads));
+        expect(ofLeader <= 2 || !keepsPages).toBe(true);
+      }),
+    );
+
+    test("lets the stream be deleted while a step waits for its load", () =>
+      play(config, async (stream) => {
+        const { cluster } = stream;
+        stream.change({ loadMillis: 500 });
+        cluster
+          .client(0)
+          .publish("$JS.API.STREAM.UPDATE.S", JSON.stringify(update({ max_msgs: 10 })), "ignored");
+        await cluster.pause(200);
+        const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+        expect(JSON.parse(info).state.messages).toBeWithin(11, messages);
+        await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", succeeded);
+        await cluster.pause(3000);
+        await createStream(cluster, "S", update({}));
+      }));
+  },
+);
+
+test("expiring many cold messages blocks only in the first step", () => {
+  const cluster = StreamCluster.standalone(1);
+  return cluster.play(async () => {
+    const config = { name: "S", subjects: ["s.>"] };
+    const subjects = range(1000).map((at) => `s.${at % 100}`);
+    await createStream(cluster, "S", config);
+    for (const round of range(61)) {
+      await cluster.pause(round === 61 ? 30_000 : 100);
+      cluster.client(0).publishAll(subjects, "x".repeat(512));
+    }
+    await cluster.pause(1000);
+    await cluster.stop(0);
+    cluster.start(0);
+    await untilHealthy(cluster);
+    await cluster.pause(1000);
+    const stream = new ColdStream(cluster);
+    const update = { ...config, max_age: 20e9, duplicate_window: 1e9 };
+    const response = await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", update, succeeded);
+    expect(JSON.parse(response).state).toMatchObject({ messages: 1000, first_seq: 60_001 });
+    // The first step finds its end with a binary search in 5,000 messages.
+    expect(stream.total("blockingReads")).toBeLessThanOrEqual(20);
+  });
+});
+
 test("a purge reads ahead while it searches backwards for the messages to keep", () =>
   play({}, async (stream) => {
     const request = { filter: "s.*", keep: 590 };

@@ -137,9 +137,9 @@ export class BreakableStore extends MemoryStore {
     return super.removeBelow(first);
   }
 
-  override sequenceAt(timeMicros: number, from = 0): number {
+  override sequenceAt(...search: Parameters<MemoryStore["sequenceAt"]>): number {
     this.#failIf(this.state.messages > 0);
-    return super.sequenceAt(timeMicros, from);
+    return super.sequenceAt(...search);
   }
 
   override subjectTotals(subject: string): SubjectTotals | null {

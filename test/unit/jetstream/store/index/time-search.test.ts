@@ -31,7 +31,12 @@ function expectExact(store: MemoryStore, times: readonly number[]): void {
     const found = times.findIndex(
       (other, index) => other >= time && index + 1 >= from && store.isPresent(index + 1),
     );
-    expect(store.sequenceAt(time, from)).toBe(found < 0 ? times.length + 1 : found + 1);
+    const expected = found < 0 ? times.length + 1 : found + 1;
+    expect(store.sequenceAt(time, from)).toBe(expected);
+    for (const limit of [from, expected - 1, expected, expected + 1]) {
+      const limited = store.sequenceAt(time, from, undefined, limit);
+      expect(limited).toBeOneOf(expected < limit ? [expected] : [limit, expected]);
+    }
   }
 }
 
