@@ -189,8 +189,13 @@ export class Side {
   }
 
   /** The reply has no fields after an error with the code `tolerated`. */
-  async api(name: string, body: JsonObject | null = null, tolerated = 0): Promise<Fields> {
-    const reply = await this.attempt(name, body);
+  async api(
+    name: string,
+    body: JsonObject | null = null,
+    tolerated = 0,
+    headers?: Uint8Array,
+  ): Promise<Fields> {
+    const reply = await this.attempt(name, body, headers);
     if (!reply.ok && reply.refusal.code !== tolerated) {
       throw this.failure(name, reply.refusal);
     }
@@ -256,7 +261,7 @@ export class Side {
     const listed = await this.#jetStream.consumerNames(stream);
     const names = this.#valueOf(`CONSUMER.NAMES.${stream}`, listed);
     const found = await eachConcurrently(names, maxPending, (name) =>
-      this.api(`CONSUMER.INFO.${stream}.${name}`, null, apiErrorCode.noConsumer),
+      this.api(`CONSUMER.INFO.${stream}.${name}`, null, apiErrorCode.noConsumer, extensionHeaders),
     );
     return found.filter((info) => info.has("config"));
   }

@@ -10,8 +10,9 @@ export const migrationSchedulesKey: string = extensionKeys.migration.schedules;
 export const migrationSourcesKey: string = extensionKeys.migration.sources;
 export const migrationExpiryKey: string = extensionKeys.migration.keepsExpired;
 /**
- * With this header, the replies to `INFO` and `STREAM.INFO` have the field `midge_migration`, and
- * `STREAM.MSG.GET` also reads a stream that has moved.
+ * With this header, the replies to `INFO` and `STREAM.INFO` have the field `midge_migration`,
+ * the info of any consumer may have `passed_messages`, and `STREAM.MSG.GET` also reads a stream
+ * that has moved.
  */
 export const migrationHeader = "Midge-Migration";
 

@@ -103,7 +103,7 @@ test("a backup keeps the passed jobs, also after fairness is turned off", async 
   expect(await finish("SAVED", 2)).toEqual([1, 6]);
   await replaceByBackup();
   expect(await finish("SAVED", 2)).toEqual([2, 7]);
-  await manager.consumers.update("SAVED", "C", { metadata: {} });
+  await manager.consumers.update("SAVED", "C", { metadata: { "midge.fair.key": "" } });
   await replaceByBackup();
   expect(await manager.consumers.info("SAVED", "C")).toMatchObject({
     num_pending: 3,

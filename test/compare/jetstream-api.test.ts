@@ -16,8 +16,6 @@ const replacements: readonly (readonly [RegExp, string])[] = [
   [/"(?!0001-)\d{4}-\d\d-\d\dT[\d:.]+Z"/g, '"TIME"'],
   [/"_nats\.ver":"[^"]*"/g, '"_nats.ver":"X"'],
   [/"pause_remaining":\d+/g, '"pause_remaining":1'],
-  // Listed: only Midge reports the age of the oldest unfinished message.
-  [/,"oldest_unfinished":\{[^}]*\}/g, ""],
   // Whether a source has been contacted yet, and found missing, depends on timing.
   [/"active":-?\d+(?:,"error":\{[^}]*\})?/g, '"active":1'],
   // Listed: nats-server counts the API requests and consumers of its own mirrors and sources.

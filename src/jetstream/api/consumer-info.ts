@@ -3,6 +3,8 @@
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
+import { settingsOf } from "../../formats/metadata-settings.ts";
+import { migrationHeader } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -25,6 +27,22 @@ import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
  */
 const listedConfigs: WeakMap<ConsumerConfig, object> = new WeakMap();
 
+const consumerSettings = settingsOf("consumer");
+
+/** Which of `passed_messages` and `oldest_unfinished` an info may have. */
+type ExtraFields = "none" | "passed" | "all";
+
+/**
+ * A client that decodes strictly cannot open a consumer whose info has an unknown field, so a
+ * consumer without a setting of Midge has only the fields of nats-server.
+ */
+export function mayExtendInfo(call: ApiCall, { config: { metadata } }: ApiConsumer): boolean {
+  return (
+    consumerSettings.some(({ key }) => metadata?.[key] !== undefined) ||
+    call.header(migrationHeader) !== null
+  );
+}
+
 /**
  * Calls `reply` with the consumer's info once its pending messages are counted. Ends the request if
  * the consumer stops first. The oldest unfinished message may take a search, so the replies to
@@ -35,11 +53,12 @@ export function withConsumerInfo(
   stream: ApiStream,
   consumer: ApiConsumer,
   reply: (info: Readonly<Record<string, unknown>>) => void,
-  hasOldest = false,
+  wanted: ExtraFields = "passed",
 ): void {
   const onCounted = (isStopped: boolean): void => {
     if (!isStopped) {
-      reply(consumerInfoJson(call.context, stream, consumer, false, consumer.status(), hasOldest));
+      const extra = mayExtendInfo(call, consumer) ? wanted : "none";
+      reply(consumerInfoJson(call.context, stream, consumer, false, consumer.status(), extra));
     } else {
       // The consumer may only have moved to another leader, so clients must retry.
       call.refuse(apiErrors.clusterNotAvail);
@@ -58,13 +77,13 @@ export function consumerInfoJson(
   consumer: ApiConsumer,
   isList = false,
   status: ConsumerStatus = consumer.status(),
-  hasOldest = true,
+  extra: ExtraFields = "all",
 ): Readonly<Record<string, unknown>> {
   const { access } = stream;
   const config = withStreamReplicas(consumer.config, access.config);
   const replicas = replicasOf(access, config);
   const { keyOrder, deadLetters } = status;
-  const oldest = hasOldest ? consumer.oldestUnfinished?.() : null;
+  const oldest = extra === "all" ? consumer.oldestUnfinished?.() : null;
   const repeated = context.settings.options.hasStatusInMetadata ? status : null;
   const shown = isList
     ? config.metadata
@@ -98,7 +117,7 @@ export function consumerInfoJson(
       : undefined,
     key_order: keyOrder ? orderStatusJson(keyOrder) : undefined,
     fair: status.fair ? fairStatusJson(status.fair) : undefined,
-    passed_messages: omitEmpty(status.passed ?? 0),
+    passed_messages: extra === "none" ? undefined : omitEmpty(status.passed ?? 0),
     dead_letters: deadLetters
       ? { waiting: deadLetters.waiting, problem: omitEmpty(deadLetters.problem) }
       : undefined,

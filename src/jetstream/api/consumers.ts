@@ -22,7 +22,7 @@ import { identityHeader, readerHeader } from "../stream/source/source-header.ts"
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
-import { consumerInfoJson, withConsumerInfo } from "./consumer-info.ts";
+import { consumerInfoJson, mayExtendInfo, withConsumerInfo } from "./consumer-info.ts";
 import { importConsumerState } from "./migration-requests.ts";
 import { consumerDeletion, consumerReset, unlessUnread } from "./removals.ts";
 import { listLimit, namesLimit, pageOf } from "./stream-lists.ts";
@@ -41,7 +41,7 @@ const consumerOrders: WeakMap<ApiStream, NameOrder> = new WeakMap();
 export function consumerInfo(call: ApiCall): void {
   const found = consumerOf(call);
   if (found !== null) {
-    withConsumerInfo(call, found.stream, found.consumer, (info) => call.answer(info), true);
+    withConsumerInfo(call, found.stream, found.consumer, (info) => call.answer(info), "all");
   }
 }
 
@@ -62,7 +62,14 @@ export function consumerList(call: ApiCall): void {
     const list = new GradualList(online, (consumer) =>
       // The reply is built over several turns, during which the consumer may be deleted.
       stream.consumer(consumer.name) === consumer
-        ? consumerInfoJson(call.context, stream, consumer, true)
+        ? consumerInfoJson(
+            call.context,
+            stream,
+            consumer,
+            true,
+            consumer.status(),
+            mayExtendInfo(call, consumer) ? "all" : "none",
+          )
         : undefined,
     );
     const rest = { missing: omitEmpty(missing), offline: omitEmpty(offline) };

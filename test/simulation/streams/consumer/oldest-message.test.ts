@@ -5,6 +5,8 @@ import { MonitoredConsumers } from "../support/monitored-consumers.ts";
 
 const metric = "midge_consumer_oldest_unfinished_seconds";
 const hourNanos = 3600e9;
+/** Consumer info has the age only if the consumer has a setting of Midge. */
+const extended = { metadata: { "midge.retry.nak": "immediate" } };
 
 interface Oldest {
   readonly stream_seq: number;
@@ -35,7 +37,7 @@ async function expectOldest(
 describe.each([1, 3])("with %d replicas", (replicas) => {
   test("the age follows a matching message until it is acknowledged", async () => {
     const world = await MonitoredConsumers.with({}, replicas);
-    await world.consumer("c", { filter_subject: "t.a", ack_wait: hourNanos });
+    await world.consumer("c", { ...extended, filter_subject: "t.a", ack_wait: hourNanos });
     for (const subject of ["t.other", "t.a", "t.other", "t.a", "t.a"]) {
       await world.publish(subject, 1);
       await world.run(20_000);
@@ -67,19 +69,36 @@ test("a message that was given up has no age, and one that waits for its key has
   await expectOldest(world, 2, 20);
 });
 
+test("the API adds no field to an ordinary consumer, whose age is in the metrics", async () => {
+  const world = await MonitoredConsumers.with({ retention: "workqueue" });
+  await world.consumer("c", { filter_subject: "t.b" });
+  await world.publish("t.a", 1);
+  await world.publish("t.b", 1);
+  await world.take("c", 1);
+  // The wider filter makes the first job a passed one.
+  await world.consumer("c", { filter_subject: "t.*" });
+  await world.run(20_000);
+  for (const subject of ["INFO.T.c", "LIST.T"]) {
+    const reply = JSON.stringify(await world.request(0, `$JS.API.CONSUMER.${subject}`));
+    expect(reply).toContain('"num_pending":1');
+    expect(reply).not.toMatch(/oldest_unfinished|passed_messages/);
+  }
+  expect((await world.samples(metric, "c"))[0]).toBeWithin(20, 30);
+});
+
 test("another filter replaces the message that was found", async () => {
   const world = await MonitoredConsumers.with({});
-  await world.consumer("c", { filter_subject: "t.b" });
+  await world.consumer("c", { ...extended, filter_subject: "t.b" });
   await world.publish("t.a", 2);
   await world.publish("t.b", 2);
   await expectOldest(world, 3, 0);
-  await world.consumer("c", { filter_subject: "t.a" });
+  await world.consumer("c", { ...extended, filter_subject: "t.a" });
   await expectOldest(world, 1, 0);
 });
 
 test("the reply to a reset has no age, and the next info has that of the new start", async () => {
   const world = await MonitoredConsumers.with({});
-  await world.consumer("c", { filter_subject: "t.a" });
+  await world.consumer("c", { ...extended, filter_subject: "t.a" });
   await world.publish("t.a", 3);
   await world.take("c", 3);
   const reply = await world.request(0, "$JS.API.CONSUMER.RESET.T.c", { seq: 2 });
@@ -98,7 +117,7 @@ test("a scrape loads uncached messages in the background, and only once", async 
   await world.run(2000);
   for (const [at, filter_subject] of filters.entries()) {
     const start = { deliver_policy: "by_start_sequence", opt_start_seq: 100 };
-    await world.consumer(`c${at}`, { filter_subject, ...start });
+    await world.consumer(`c${at}`, { ...extended, filter_subject, ...start });
   }
   // A restart empties the store's own cache.
   await world.finish(world.at(0).stop());
