@@ -113,6 +113,7 @@ export class ReplayTarget {
   readonly #copies: readonly string[];
   readonly #reached: Set<string> = new Set();
   readonly #checkedSubjects: Set<string> = new Set();
+  readonly #newSubjects: Set<string> = new Set();
   #messages = 0;
   #bytes = 0;
   #largestBytes = 0;
@@ -142,6 +143,7 @@ export class ReplayTarget {
   plan(subject: string, subjectBytes: number, headerBytes: number, payloadBytes: number): void {
     if (!this.#checkedSubjects.has(subject)) {
       this.#checkSubject(subject);
+      this.#newSubjects.add(subject);
       if (this.#checkedSubjects.size < maxCheckedSubjects) {
         this.#checkedSubjects.add(subject);
       }
@@ -152,6 +154,13 @@ export class ReplayTarget {
     this.#messages++;
     this.#bytes += maxRecordOverheadBytes + subjectBytes + headerBytes + payloadBytes;
     this.#largestBytes = Math.max(this.#largestBytes, headerBytes + payloadBytes);
+  }
+
+  /** Returns the subjects that `plan` has checked since the last call. */
+  takeNewSubjects(): readonly string[] {
+    const subjects = [...this.#newSubjects];
+    this.#newSubjects.clear();
+    return subjects;
   }
 
   /** Call it after the last `plan`. */

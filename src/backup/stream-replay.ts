@@ -19,6 +19,7 @@ import { headerOf, liveMessages } from "./message-blocks.ts";
 import { expiryTest } from "./message-expiry.ts";
 import { absenceText } from "./point-choice.ts";
 import { type Census, takeCensus } from "./replay-census.ts";
+import { MappingCheck } from "./replay-mappings.ts";
 import { copyHeaders, type Identities, identitiesOf, isRollupOrSchedule } from "./replay-marks.ts";
 import { maxRoundMessages, ReplayPublisher } from "./replay-publisher.ts";
 import { ReplayRecord } from "./replay-record.ts";
@@ -76,7 +77,7 @@ export async function replayStream(
   using record = target.removesFinished ? new ReplayRecord(directory, saved, target) : null;
   const census = await takeCensus(api, directory.packs, saved, target.name);
   const replay = new Replay({ directory, api, saved, target, record, census });
-  const plan = replay.plan(request.filter);
+  const plan = await replay.plan(request.filter);
   request.onPlan(plan);
   return { ...plan, ...(request.isDryRun ? { replayed: 0, error: null } : await replay.publish()) };
 }
@@ -126,11 +127,12 @@ class Replay {
     this.#wouldHaveExpired = expiryTest(savedConfigOf(deps.saved), nowNanos);
   }
 
-  /** Throws ServerError. */
-  plan(filter: string): ReplayPlan {
+  /** Rejects with ServerError. */
+  async plan(filter: string): Promise<ReplayPlan> {
     const { directory, api, saved, target, record } = this.#deps;
     const { packs, deps } = directory;
     const counts = { missing: 0, present: 0, finished: 0, expired: 0, skipped: 0 };
+    using mappings = new MappingCheck(api);
     let bytes = 0;
     for (const page of liveMessages(packs, saved, readLiveSet(packs, saved.live))) {
       for (const message of page) {
@@ -139,6 +141,7 @@ class Replay {
           counts[this.#classify(message)]++;
         }
       }
+      await mappings.requireUnmapped(target.takeNewSubjects());
       deps.progress(`examining ${saved.name}`, bytes);
     }
     target.checkLimits(api.login.client.maxPayload);

@@ -2,6 +2,7 @@
 // a repetition, a kill or an election.
 
 import { describe, expect, test } from "bun:test";
+import type { MappingOptions } from "../../../src/config/options/options.ts";
 import { seeds } from "../../support/seeds.ts";
 import { BackupWorld, directory, jsonIn } from "./backup-world.ts";
 
@@ -315,6 +316,59 @@ standalone("it refuses unsuitable streams before any change", async (world) => {
     expect((await world.api(`STREAM.INFO.${name}`)).state.last_seq).toBe(0);
     await world.api(`STREAM.DELETE.${name}`);
   }
+});
+
+function mapping(source: string, weights: Readonly<Record<string, number>>): MappingOptions {
+  const destinations = Object.entries(weights).map(([destination, weight]) => ({
+    destination,
+    weight,
+    cluster: null,
+  }));
+  return { source, destinations };
+}
+
+test.each([1, 3])(
+  "it refuses a subject that a mapping would change, before any change (%d replicas)",
+  (replicas) =>
+    BackupWorld.play(replicas, 1, async (world) => {
+      await world.addStream("S");
+      await Promise.all(Array.from({ length: 300 }, (_, at) => world.put(`s.${at}`, `${at}`)));
+      await world.create();
+      await world.api("STREAM.PURGE.S");
+      for (const weights of [{ "s.new": 100 }, { "s.299": 90, "s.new": 10 }]) {
+        world.cluster.reload(0, { mappings: [mapping("s.299", weights)] });
+        expect(await world.failed("replay S")).toContain("the stored subject s.299 to s.new");
+        expect(await bodies(world)).toEqual([]);
+      }
+      world.cluster.reload(0, {
+        mappings: [mapping("s.1", { "s.1": 100 }), mapping("old.*", { "s.$1": 100 })],
+      });
+      const outcome = jsonIn(await world.done("replay S --json"));
+      expect(outcome).toMatchObject({ replayed: 300, warnings: [] });
+    }),
+  limitMillis,
+);
+
+standalone("a user who may not request traces can replay, with a warning", async (world) => {
+  await world.addStream("S");
+  const all = await fill(world, 2);
+  await world.create();
+  await world.api("STREAM.PURGE.S");
+  const permissions = {
+    publish: { allow: ["$JS.>", "s.*"], deny: [] },
+    subscribe: { allow: ["_INBOX.>"], deny: [] },
+    responses: null,
+  };
+  const user = { name: "app", password: "app", nkey: null, allowedConnectionTypes: [] };
+  const { authorization } = world.cluster.options(0);
+  world.cluster.kill(0);
+  world.cluster.start(0, {
+    authorization: { ...authorization, users: [{ ...user, permissions }] },
+    noAuthUser: "app",
+  });
+  await world.cluster.pause(1000);
+  expect(await world.done("replay S")).toContain("cannot check for subject mappings");
+  expect(await bodies(world)).toEqual(all);
 });
 
 standalone("it refuses a bucket by either name, and bad arguments", async (world) => {
