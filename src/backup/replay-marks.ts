@@ -10,9 +10,12 @@ import { headerOf } from "./message-blocks.ts";
 const idHeader = "Nats-Msg-Id";
 const markHeader = "Midge-Replayed";
 const originalIdHeader = "Midge-Original-Msg-Id";
-/** These applied to the original publish. They would make the stream reject or divert the copy. */
+/**
+ * These applied to the original publish. They would make the stream reject or divert the copy, or
+ * end the schedule that has fired the original.
+ */
 const publishHeader =
-  /^Nats-(?:Msg-Id$|Expected-|Batch-|Trace-|Stream-Source$|Required-Api-Level$)/;
+  /^Nats-(?:Msg-Id$|Expected-|Batch-|Schedule|Trace-|Stream-Source$|Required-Api-Level$)/;
 
 /** An identity is a sequence, a time in nanoseconds, and a digest of the subject and payload. */
 export interface Identities {
@@ -36,7 +39,7 @@ export function identitiesOf(
 /** Whether a copy would remove messages or fire a schedule again. */
 export function isRollupOrSchedule({ content, headerLength }: ArchiveEntry): boolean {
   return headerEntries(content.subarray(0, headerLength)).some(
-    ([key]) => key === "Nats-Rollup" || key.startsWith("Nats-Schedule"),
+    ([key]) => key === "Nats-Rollup" || key === "Nats-Schedule",
   );
 }
 

@@ -45,7 +45,7 @@ export interface ReplayCounts {
   /** An earlier run has replayed them, and a work queue or interest stream has removed the copy. */
   finished: number;
   expired: number;
-  /** They have rollup or schedule headers. */
+  /** They are rollups or schedules. */
   skipped: number;
 }
 

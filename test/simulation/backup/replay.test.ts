@@ -226,6 +226,19 @@ standalone("it skips and counts rollups, schedules and expired messages", async 
   expect(await bodies(world)).toEqual(["newer", "long"]);
 });
 
+standalone("a job that a schedule has fired returns, and ends no newer schedule", async (world) => {
+  await world.addStream("S", { allow_msg_schedules: true });
+  const schedule = (time: string): string =>
+    `Nats-Schedule: @at ${time}\r\nNats-Schedule-Target: s.run`;
+  await world.put("s.timer", "fired", schedule("2000-01-01T00:00:00Z"));
+  await world.cluster.pause(2000);
+  await world.create();
+  await world.api("STREAM.PURGE.S");
+  await world.put("s.timer", "waiting", schedule("2200-01-01T00:00:00Z"));
+  expect(jsonIn(await world.done("replay S --json"))).toMatchObject({ replayed: 1, skipped: 0 });
+  expect(await bodies(world)).toEqual(["waiting", "fired"]);
+});
+
 standalone("a message with the copied headers of a copy is another message", async (world) => {
   await world.addStream("S");
   await world.put("s.a", "job");
