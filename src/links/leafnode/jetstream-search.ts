@@ -24,6 +24,9 @@ export class JetStreamSearch {
   readonly #skipped: Set<string> = new Set();
   #missedServers = 0;
   #isActive = false;
+  #hasReachedJetStream = false;
+  /** The highest sum of the remote's servers and the missed ones. */
+  #maxKnownServers = 0;
 
   /** While this is true, the hub server's INFO says nothing about the hub's JetStream. */
   get isActive(): boolean {
@@ -39,13 +42,20 @@ export class JetStreamSearch {
 
   /**
    * Call this for every INFO. Returns whether to leave that server. Each server is left once, and a
-   * joined link searches again only when a JetStream server has joined the hub's cluster.
+   * joined link searches again only when a JetStream server has joined the hub's cluster. If no
+   * JetStream server was ever reached, as behind a firewall, one that only returns does not count,
+   * because each search interrupts the link.
    */
   onInfo(hub: LinkInfo, link: SearchingLink): boolean {
     const before = this.#missedServers;
     this.#missedServers = hub.peerDomains.filter((domain) => domain === link.domain).length;
+    const known = this.#missedServers + link.serverCount;
+    this.#hasReachedJetStream ||= hub.hasReplicas;
+    const isPromising = this.#hasReachedJetStream || known > this.#maxKnownServers;
+    this.#maxKnownServers = Math.max(this.#maxKnownServers, known);
+    const hasGained = this.#missedServers > before && isPromising;
     const mayMiss = link.awaitsHub && link.domain !== null && lacksJetStream(hub);
-    if (link.isJoined ? this.#missedServers <= before : !(this.missesJetStream || mayMiss)) {
+    if (!(link.isJoined ? hasGained : this.missesJetStream || mayMiss)) {
       this.end();
       return false;
     }

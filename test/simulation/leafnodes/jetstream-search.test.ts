@@ -138,6 +138,37 @@ test("without another address, it warns once for each link and keeps them", asyn
   expect([links.length, world.linkIds]).toEqual([2, links]);
 });
 
+test("behind a firewall, it keeps its links while the hub's JetStream servers restart", async () => {
+  const world = new World();
+  world.simulation.network.cut(ip(leaf), ip(0));
+  world.simulation.network.cut(ip(leaf), ip(1));
+  await world.startHubs();
+  world.startLeaf([plain]);
+  await world.run(30_000);
+  const links = world.linkIds;
+  for (const at of [0, 1, 0]) {
+    world.kill(at);
+    await world.run(10_000);
+    world.start(at);
+    await world.run(10_000);
+    expect([links.length, world.linkIds]).toEqual([2, links]);
+  }
+});
+
+test("it tries a JetStream server that was down when it first connected", async () => {
+  const world = new World();
+  world.simulation.network.cut(ip(leaf), ip(1));
+  await world.startHubs();
+  world.kill(0);
+  await world.run(10_000);
+  world.startLeaf([plain]);
+  await world.run(30_000);
+  world.start(0);
+  await world.run(30_000);
+  const hubs = [...world.at(leaf).leafnodes.leafnodes.dialled].map(({ remoteName }) => remoteName);
+  expect(hubs).toEqual(["s0", "s0"]);
+});
+
 test.each(["domain: edge", "extension_hint: no_extend"])("with %s, it stays", async (setting) => {
   const world = new World();
   await world.startHubs();
