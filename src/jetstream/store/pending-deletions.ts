@@ -15,6 +15,8 @@ interface CopyLocation {
 }
 
 export interface PendingDeletions {
+  /** The directories of the streams that this server has deleted within `deletion_delay`. */
+  readonly delayedArchives: ReadonlySet<string>;
   /**
    * "unmarked": the stream is deleted, but the bucket does not show that yet. "unusable": the copy
    * is being restored or removed. Null if the bucket shows the copy's state.

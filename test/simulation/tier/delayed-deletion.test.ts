@@ -224,6 +224,45 @@ test("an original that has run and stopped again keeps a stream that was deleted
   await original.cluster.play(() => original.expectMessages(numbers(1, 20)));
 });
 
+describe("after a stream was deleted and created again many times", () => {
+  const rounds = 32;
+
+  async function play(story: (world: TierWorld) => Promise<void>): Promise<void> {
+    const world = TierWorld.of(1, 1, tierOptions({ deletionDelayMillis: 100 * delayMillis }));
+    await world.cluster.play(async () => {
+      for (let round = 0; round < rounds; round++) {
+        await world.create();
+        await fill(world, 1);
+        await world.api("STREAM.DELETE.S");
+      }
+      await world.until("all are marked", () => world.bucket.keys("/deleted-").length === rounds);
+      await story(world);
+    });
+  }
+
+  test("its copies are listed in parallel", () =>
+    play(async (world) => {
+      const { bucket, cluster } = world;
+      const { clock } = cluster.simulation.machine("10.0.9.7").begin();
+      bucket.latencyMillis = 100;
+      const beganMillis = clock.monotonicMillis();
+      expect(await copies(world)).toHaveLength(rounds);
+      expect(clock.monotonicMillis() - beganMillis).toBeLessThan(rounds * bucket.latencyMillis);
+    }));
+
+  test("the next stream of its name does not read the deleted copies", () =>
+    play(async (world) => {
+      const { bucket } = world;
+      const deleted = bucket.keys("/deleted-").map((key) => key.split("manifests/")[0] ?? key);
+      const before = bucket.requests.length;
+      await world.create();
+      await fill(world, 1);
+      const later = bucket.requests.slice(before).map(({ key }) => key);
+      expect(later.filter((key) => key.endsWith("/S/"))).not.toEqual([]);
+      expect(later.filter((key) => deleted.some((one) => key.startsWith(one)))).toEqual([]);
+    }));
+});
+
 test("the delay begins again if its count is damaged", async () => {
   const world = await uploaded(1);
   const { cluster } = world;

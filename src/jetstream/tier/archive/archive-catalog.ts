@@ -178,8 +178,10 @@ export class ArchiveCatalog implements Disposable {
     const search = async (requests: BucketRequests): Promise<readonly StreamCopy[]> => {
       const isFork = (owner: string): boolean => isForkOf(own.owner, owner);
       const found = [await this.#copiesIn(requests, stream, own.directory, isFork)];
+      // A stream that is often deleted and created again leaves an archive each time.
+      const deleted = this.deletions.delayedArchives;
       for (const directory of await archivesUnder(requests, location)) {
-        if (directory !== own.directory) {
+        if (directory !== own.directory && !deleted.has(directory)) {
           found.push((await this.#copiesIn(requests, stream, directory)).filter(isEarlier));
         }
       }
@@ -217,11 +219,10 @@ export class ArchiveCatalog implements Disposable {
   }
 
   async #copiesUnder(requests: BucketRequests, location: StreamLocation): Promise<StreamCopy[]> {
-    const copies: StreamCopy[][] = [];
-    for (const directory of await archivesUnder(requests, location)) {
-      copies.push(await this.#copiesIn(requests, location.stream, directory));
-    }
-    return copies.flat();
+    const directories = await archivesUnder(requests, location);
+    const find = (directory: string): Promise<StreamCopy[]> =>
+      this.#copiesIn(requests, location.stream, directory);
+    return (await Array.fromAsync(inParallel(directories, find))).flat();
   }
 
   /** `stream` is the name under which the archive is stored. */

@@ -88,6 +88,11 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
     return { streams: this.#entries.size, problem: this.#entries.size === 0 ? null : problem };
   }
 
+  get delayedArchives(): ReadonlySet<string> {
+    const delayed = this.#entries.values().filter(({ owner }) => !this.#delays.of(owner).isOver);
+    return new Set(delayed.map(({ directory }) => directory));
+  }
+
   stateOf(owner: string): "unmarked" | "unusable" | null {
     const entry = this.#entries.get(owner);
     if (entry === undefined) {
