@@ -20,25 +20,29 @@ import type { Caller } from "../http-gateway/sessions.ts";
 import type { HttpGatewayStatus } from "../monitor/server-view.ts";
 import type { WebListener } from "../ports/http.ts";
 import type { Pending, ServerParts, Service } from "./service.ts";
-import { afterNextRead } from "./shutdown-waits.ts";
+import { afterNextRead, afterRunning } from "./shutdown-waits.ts";
 
 /** A stopping server waits this long for HTTP requests to finish. */
 const maxFinishMillis = 2000;
-/** Uploads that still await their bodies then fail, which leaves time to remove their chunks. */
-const maxUploadFinishMillis = 1500;
+/** Uploads that still await their bodies fail this much earlier, so that their chunks are removed. */
+const cleanUpMillis = 500;
 /** The gateway cancels its requests sooner. */
 const maxServerRequestMillis = 60_000;
+
+interface HttpGatewayServiceDeps extends ServerParts {
+  readonly latestInputMillis: number;
+}
 
 export class HttpGatewayService implements Service {
   /** Null unless the gateway has started. */
   url: string | null = null;
-  readonly #deps: ServerParts;
+  readonly #deps: HttpGatewayServiceDeps;
   #running: { readonly gateway: HttpGateway; readonly listener: WebListener } | null = null;
   #refusing: Pending = null;
   #finished: Pending = null;
   #isDraining = false;
 
-  constructor(deps: ServerParts) {
+  constructor(deps: HttpGatewayServiceDeps) {
     this.#deps = deps;
   }
 
@@ -103,9 +107,13 @@ export class HttpGatewayService implements Service {
 
   async #finish({ sessions }: HttpGateway): Promise<void> {
     const late = Promise.withResolvers<void>();
-    using _timer = this.#deps.host.timers.after(maxFinishMillis, late.resolve);
-    using _uploads = this.#deps.host.timers.after(maxUploadFinishMillis, () =>
-      sessions.interruptBodies(),
+    const { host, latestInputMillis: latestMillis } = this.#deps;
+    using _timer = afterRunning(host, maxFinishMillis, latestMillis, late.resolve);
+    using _uploads = afterRunning(
+      host,
+      maxFinishMillis - cleanUpMillis,
+      latestMillis - cleanUpMillis,
+      () => sessions.interruptBodies(),
     );
     await Promise.race([sessions.drain(), late.promise]);
   }

@@ -53,7 +53,7 @@ import { ReloadQueue, reload } from "./reload.ts";
 import { SaturationLog } from "./saturation-log.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
 import { backgroundTask, optionalService, type Pending, Services } from "./service.ts";
-import { finishInput, writeBacklogs } from "./shutdown-waits.ts";
+import { finishInput, maxStarvedStopMillis, writeBacklogs } from "./shutdown-waits.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
 
 const seedBytes = 4;
@@ -85,6 +85,8 @@ export class Server implements RunningState {
   readonly name: string;
   /** Resolves with the exit code when shutdown is complete. */
   readonly whenStopped: Promise<number>;
+  /** The monotonic time until which a lack of CPU time may prolong the waits of the stop. */
+  latestInputMillis = 0;
   readonly #resolveStopped: (code: number) => void;
   readonly #tcpClients: TcpClients = new TcpClients(this);
   readonly #websocketClients: WebsocketClients = new WebsocketClients(this);
@@ -93,6 +95,7 @@ export class Server implements RunningState {
   #options: Options;
   #configLoadNanos: bigint;
   #lameDuck: LameDuck | null = null;
+  #lameDuckEndMillis: number = Number.POSITIVE_INFINITY;
   #isStopping = false;
 
   /**
@@ -360,9 +363,10 @@ export class Server implements RunningState {
     if (this.#isStopping || this.isLameDuck) {
       return;
     }
-    const { log, timers, random } = this.host;
+    const { clock, log, timers, random } = this.host;
     log.notice("Entering lame duck mode, stop accepting new clients");
     const { lameDuckDurationMillis, lameDuckGraceMillis } = this.#options;
+    this.#lameDuckEndMillis = clock.monotonicMillis() + lameDuckDurationMillis;
     this.#lameDuck = new LameDuck({
       broker: this.broker,
       timers,
@@ -371,7 +375,7 @@ export class Server implements RunningState {
       durationMillis: lameDuckDurationMillis,
       graceMillis: lameDuckGraceMillis,
       disconnect: (client) =>
-        this.#after(finishInput(this, [client]), () =>
+        this.#after(finishInput(this, [client], this.#starvedEndMillis()), () =>
           this.#links?.drain.isWanted
             ? this.#links.drain.disconnect(client)
             : client.connection.closeFor(closedReason.serverShutdown),
@@ -395,7 +399,15 @@ export class Server implements RunningState {
     this.#isStopping = true;
     this.host.log.notice("Initiating Shutdown...");
     this.#lameDuck?.[Symbol.dispose]();
-    this.#after(finishInput(this, this.broker.connections.open), () => this.#stopServices());
+    this.latestInputMillis = this.#starvedEndMillis();
+    const finishing = finishInput(this, this.broker.connections.open, this.latestInputMillis);
+    this.#after(finishing, () => this.#stopServices());
+  }
+
+  /** A supervisor allows little time beyond the duration of lame duck mode. */
+  #starvedEndMillis(): number {
+    const nowMillis = this.host.clock.monotonicMillis();
+    return Math.min(nowMillis + maxStarvedStopMillis, this.#lameDuckEndMillis);
   }
 
   #stopServices(): void {

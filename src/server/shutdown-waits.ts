@@ -1,5 +1,6 @@
 // Implements the bounded waits of a shutdown that every server needs, with or without links.
 
+import { Timer } from "../base/timer.ts";
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { InputProgress } from "../broker/connection/input-progress.ts";
 import type { Host } from "../ports/host.ts";
@@ -11,12 +12,49 @@ const pollMillis = 5;
  * suspend a publisher for four seconds.
  */
 export const maxInputMillis = 5000;
+/**
+ * A lack of CPU time prolongs the waits for input until at most this long after the stop began. By
+ * default, Kubernetes kills a process after 30 seconds.
+ */
+export const maxStarvedStopMillis = 20_000;
+
+/**
+ * Calls the action after `millis`, not counting the time in which the process was kept from
+ * running. That postpones the call until the monotonic time `latestMillis` at most.
+ */
+export function afterRunning(
+  { clock, timers, process }: Host,
+  millis: number,
+  latestMillis: number,
+  action: () => void,
+): Disposable {
+  const timer = new Timer();
+  const endMillis = Math.max(clock.monotonicMillis() + millis, latestMillis);
+  const count = (leftMillis: number): void => {
+    const [sinceMillis, usedSeconds] = [clock.monotonicMillis(), process.cpuSeconds()];
+    if (leftMillis <= 0 || sinceMillis >= endMillis) {
+      action();
+      return;
+    }
+    timer.start(timers, pollMillis, () => {
+      // A timer is a little late even on an idle machine. Only work explains any further delay.
+      const explainedMillis = 2 * pollMillis + 1000 * (process.cpuSeconds() - usedSeconds);
+      count(leftMillis - Math.min(clock.monotonicMillis() - sinceMillis, explainedMillis));
+    });
+  };
+  count(millis);
+  return { [Symbol.dispose]: () => timer.stop() };
+}
 
 /**
  * Lifts the rate limits of these connections, and resolves when the server has processed what they
- * have sent so far.
+ * have sent so far. `latestMillis` is that of `afterRunning`.
  */
-export function finishInput({ broker, host }: ServerParts, all: Iterable<OpenConnection>): Pending {
+export function finishInput(
+  { broker, host }: ServerParts,
+  all: Iterable<OpenConnection>,
+  latestMillis: number,
+): Pending {
   let behind = Array.from(all, ({ connection }) => ({
     connection,
     input: new InputProgress(connection),
@@ -34,8 +72,11 @@ export function finishInput({ broker, host }: ServerParts, all: Iterable<OpenCon
     return behind.length === 0;
   };
   const wait = async (): Promise<void> => {
-    const endMillis = host.clock.monotonicMillis() + maxInputMillis;
-    while (!(await isDone()) && host.clock.monotonicMillis() < endMillis) {
+    let isLate = false;
+    using _limit = afterRunning(host, maxInputMillis, latestMillis, () => {
+      isLate = true;
+    });
+    while (!((await isDone()) || isLate)) {
       await pause(host);
     }
   };
