@@ -48,7 +48,7 @@ export interface Socket {
    * Absent or 0 where the system does not tell.
    */
   unsentBytes?(): number;
-  /** Whether input has been read from the system, but not passed to `data` yet. */
+  /** Whether input waits to be passed to `data`, or the socket waits for its turn to be read. */
   hasUndelivered?(): boolean;
   /** No more data() until resume(). A paused socket may not notice that the peer left. */
   pause(): void;

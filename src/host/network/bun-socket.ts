@@ -134,7 +134,7 @@ export class BunSocket implements Socket {
   }
 
   hasUndelivered(): boolean {
-    return this.#reading?.isBehind === true;
+    return this.#reading?.isWaiting === true;
   }
 
   #tcpOptions(): TcpOptions {

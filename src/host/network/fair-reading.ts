@@ -65,6 +65,11 @@ export class FairReading {
     return this.#waiting.length > 0;
   }
 
+  /** Also true while the socket waits for its turn to be read, and the system may have more. */
+  get isWaiting(): boolean {
+    return this.isBehind || this.#isQueued;
+  }
+
   /**
    * Delivers or queues a chunk. `isSteady` marks a socket that is usually low-volume. Such sockets
    * have a higher priority, because they would otherwise wait for seconds after a thousand busy

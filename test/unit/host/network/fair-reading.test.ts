@@ -92,6 +92,15 @@ describe("sockets with a lot of input", () => {
     expect(loop.longestMillis).toBeLessThanOrEqual(2 * (shares.reading.maxMillis + 10));
   });
 
+  test("count as waiting until they are read again, even if all that was read is delivered", () => {
+    const loop = new Loop();
+    const peer = peerOf(loop, 0, 1000);
+    peer.reading.take(new Uint8Array(16 * 1024));
+    expect([peer.taken, peer.isPaused, peer.reading.isWaiting]).toEqual([16 * 1024, true, true]);
+    loop.turn([]);
+    expect([peer.isPaused, peer.reading.isWaiting]).toEqual([false, false]);
+  });
+
   test("do not delay sockets that usually have little input", () => {
     const loop = new Loop();
     loop.turn(Array.from({ length: 1000 }, () => peerOf(loop, 1, 10_000)));
