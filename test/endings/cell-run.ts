@@ -411,6 +411,7 @@ export async function untilReached(sender: Peer, receiver: Peer, subject = "prob
 async function readAfterClose(site: Site, receiver: Peer): Promise<void> {
   await site.untilClosed(receiver);
   receiver.onMessage = ({ body }): void => {
+    site.freezeForTurn();
     if (Number.parseInt(body, 10) % 10 === 0) {
       receiver.ping();
     }

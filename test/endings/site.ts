@@ -22,7 +22,7 @@ export interface SiteOptions {
   readonly isEmbedded: boolean;
   readonly hasJetStream: boolean;
   readonly config: string;
-  /** Further settings of the `mqtt` block. */
+  /** Replaces the further settings of the `mqtt` block. */
   readonly mqtt?: string;
   /** Returns the blocks of the links. It gets the `tls` block, or "" in a profile without TLS. */
   links?(ports: Ports, tls: string): string;
@@ -30,6 +30,9 @@ export interface SiteOptions {
 
 /** The cause that the log gives for disconnecting a peer before it has its backlog. */
 export const stillPublishing = "the receiver is still publishing";
+
+/** The first MQTT client waits while its streams are created, which is slow on a busy machine. */
+const patientMqtt = 'js_api_timeout: "30s"';
 
 const maxLeaseAttempts = 200;
 
@@ -56,6 +59,7 @@ export class Site implements Target, AsyncDisposable {
   readonly #directory: string = mkdtempSync(join(tmpdir(), "midge-test-"));
   #process: ServerProcess | null = null;
   #embedded: EmbeddedServer | null = null;
+  #isFrozenForTurn = false;
 
   constructor(name: string, options: SiteOptions) {
     this.name = name;
@@ -73,7 +77,7 @@ export class Site implements Target, AsyncDisposable {
 
   #config(): string {
     const { profile, ports, name } = this;
-    const { hasJetStream, config, links, mqtt = "" } = this.#options;
+    const { hasJetStream, config, links, mqtt = patientMqtt } = this.#options;
     const path = (file: string): string => JSON.stringify(join(this.#directory, file));
     const identity = `cert_file: ${path("member.pem")}, key_file: ${path("member.key")}`;
     const files = `${identity}, ca_file: ${path("mesh-ca.pem")}, timeout: 30`;
@@ -148,6 +152,21 @@ export class Site implements Target, AsyncDisposable {
 
   thaw(): void {
     this.#process?.signal("SIGCONT");
+  }
+
+  /**
+   * On a busy machine, a turn in which this process parses the backlogs can take so long that the
+   * server rightly gives up on its receivers. The server does not count the time of a freeze.
+   */
+  freezeForTurn(): void {
+    if (!this.#isFrozenForTurn) {
+      this.#isFrozenForTurn = true;
+      this.freeze();
+      setImmediate(() => {
+        this.#isFrozenForTurn = false;
+        this.thaw();
+      });
+    }
   }
 
   /** Resolves to the exit code. */

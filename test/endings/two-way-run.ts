@@ -111,7 +111,10 @@ export async function runTwoWayCell(cell: TwoWayCell): Promise<string[]> {
   const exited = site.end(cell.ending);
   const follow = async ({ peer, role }: (typeof clients)[number]): Promise<string[]> => {
     await site.untilClosed(peer);
-    peer.onMessage = (): void => peer.line.send(role.answer(peer));
+    peer.onMessage = (): void => {
+      site.freezeForTurn();
+      peer.line.send(role.answer(peer));
+    };
     peer.line.readSlowly(() => slowReadMillis);
     await waitUntil(`the end of ${peer.name}`, () => peer.line.isClosed, patienceMillis);
     if (!role.mustMove) {
