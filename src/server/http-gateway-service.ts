@@ -24,7 +24,7 @@ import { afterNextRead, afterRunning } from "./shutdown-waits.ts";
 
 /** A stopping server waits this long for HTTP requests to finish. */
 const maxFinishMillis = 2000;
-/** Uploads that still await their bodies fail this much earlier, so that their chunks are removed. */
+/** Uploads that still await their bodies fail this much earlier, to remove their chunks in time. */
 const cleanUpMillis = 500;
 /** The gateway cancels its requests sooner. */
 const maxServerRequestMillis = 60_000;
