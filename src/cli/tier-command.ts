@@ -78,7 +78,7 @@ bucket up to date with a running stream at once.`,
     ],
     release: [
       copyFlag,
-      { names: ["force"], help: "release a copy even if it was updated in the last two hours" },
+      { names: ["force"], help: "release a copy even if another server may be using it" },
     ],
   },
   run,

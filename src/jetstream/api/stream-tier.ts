@@ -204,8 +204,12 @@ function releaseRefusal(
   if (local?.access.store.tier?.archive?.owner === owner) {
     return "this copy belongs to the running stream; delete the stream instead";
   }
-  if (force || copy.isDeleted) {
+  if (force || copy.isMarked) {
     return null;
+  }
+  // Asking for other uploaders takes a write, so it never ends in a full bucket.
+  if (copy.isDeleted) {
+    return "the bucket does not show the stream's deletion yet, so the copy may be in use on other servers; try again, or use --force";
   }
   if (typeof summary === "string") {
     return `the copy may be in use, and its manifest cannot be read: ${summary}`;

@@ -71,6 +71,19 @@ describe.each([1, 3])("with %i servers", (servers) => {
       expect(complaints.join()).not.toContain("bucket");
     }));
 
+  test("a deleted stream leaves a full bucket when its release is forced", () =>
+    play(async (world) => {
+      const copy = await onlyCopy(world);
+      world.bucket.onRequest = ({ method }) => (method === "put" ? "denied" : null);
+      await world.api("STREAM.DELETE.S");
+      for (const at of world.cluster.alive) {
+        await restart(world, at);
+      }
+      expect(await tier(world, `release S --copy ${copy}`)).toMatch(/^1 .*--force/);
+      expect(await tier(world, `release S --copy ${copy} --force`)).toStartWith("0 ");
+      await untilEmpty(world, 2000);
+    }));
+
   test("new servers restore a deleted stream only if its copy is named", () =>
     play(async (world) => {
       await deleteStream(world);

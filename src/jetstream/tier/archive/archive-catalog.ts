@@ -47,6 +47,8 @@ export interface StreamCopy extends ManifestLocation {
   readonly isSuperseded: boolean;
   /** Whether the stream was deleted, and the copy only waits for `deletion_delay`. */
   readonly isDeleted: boolean;
+  /** Whether the bucket has the deletion's marker, so no other server was found to use the copy. */
+  readonly isMarked: boolean;
 }
 
 type Opened = Pick<StreamCopy, "summary" | "wrappedKey">;
@@ -233,13 +235,16 @@ export class ArchiveCatalog implements Disposable {
     isWanted: (owner: string) => boolean = () => true,
   ): Promise<StreamCopy[]> {
     const roots = new Map<string, ManifestRoot | string>();
-    const deleted = new Set<string>();
+    const [deleted, marked] = [new Set<string>(), new Set<string>()];
     for (const owner of await namedOwners(requests, { directory })) {
       const [at, state] = [{ directory, owner }, this.deletions.stateOf(owner)];
       const root = isWanted(owner) && state !== "unusable" ? await rootAt(requests, at) : null;
       if (root !== null) {
         roots.set(owner, root);
-        if (state === "unmarked" || (await hasDeletedMarker(requests, at, root))) {
+        if (await hasDeletedMarker(requests, at, root)) {
+          marked.add(owner);
+        }
+        if (state === "unmarked" || marked.has(owner)) {
           deleted.add(owner);
         }
       }
@@ -269,6 +274,7 @@ export class ArchiveCatalog implements Disposable {
         createdNanos: created,
         isSuperseded,
         isDeleted: deleted.has(copy.owner),
+        isMarked: marked.has(copy.owner),
       };
     });
   }

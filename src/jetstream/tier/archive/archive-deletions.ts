@@ -173,15 +173,11 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
 
   release({ directory, owner }: ManifestLocation): string | null {
     const released = { directory, owner, account: "", stream: "", isConfirmed: true };
-    const delay = this.#delays.of(owner);
-    this.#delays.skip(delay);
+    this.#delays.skip(this.#delays.of(owner));
     if (!this.#entries.has(owner)) {
       this.#begin(released);
     } else {
-      // Until the copy is marked, this server has yet to ask whether another one uses it.
-      if (delay.isMarked) {
-        this.#entries.set(owner, released);
-      }
+      this.#entries.set(owner, released);
       this.#resume(owner);
     }
     return this.#save();
