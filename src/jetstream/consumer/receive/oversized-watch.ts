@@ -19,7 +19,7 @@ export class OversizedWatch {
   #sequence = 0;
   /** The size that counts towards `max_bytes`: subject, reply subject, headers and body. */
   #bytes = 0;
-  /** The largest `max_bytes` among the refused requests. */
+  /** The largest `max_bytes` among the requests. */
   #maxBytes = 0;
   /** The consumer sequence at the first refusal. It changes with any delivery. */
   #deliveredConsumer = 0;
@@ -42,10 +42,9 @@ export class OversizedWatch {
       this.#deliveredConsumer = ledger.deliveredConsumer;
       this.#filter = owner.filter;
       this.#firstMillis = now;
-      this.#maxBytes = 0;
     }
     this.#bytes = bytes;
-    this.#maxBytes = Math.max(this.#maxBytes, maxBytes);
+    this.#maxBytes = maxBytes;
     this.#lastMillis = now;
     if (!this.#timer.isRunning) {
       this.#timer.after(minBlockedMillis, () => this.#warnIfBlocking());

@@ -63,8 +63,10 @@ const lowestPriority = 9;
 export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
   /** Null unless the priority policy is "pinned_client". */
   pin: PinnedClient | null = null;
-  /** Null until a message is larger than the whole `max_bytes` of a request. */
+  /** Null until a message is larger than the `max_bytes` of every request so far. */
   oversized: OversizedWatch | null = null;
+  /** A client's first request shows the size of its buffer. Later ones may ask for only a part. */
+  #largestMaxBytes = 0;
   readonly failover: PullFailover;
   readonly #parking: PullParking;
   readonly #core: ConsumerCore;
@@ -172,6 +174,7 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
       this.#core.sender.sendStatus(to, block(refusal));
       return false;
     }
+    this.#largestMaxBytes = Math.max(this.#largestMaxBytes, wanted.maxBytes);
     const queue = this.#queue;
     if (queue.isFull && now - this.#scannedAt > rescanMillis) {
       this.dropDead(now);
@@ -283,9 +286,9 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
         passed++;
         queue.cycle(request);
       } else {
-        if (result === tooLarge && request.delivered === 0) {
+        if (result === tooLarge && request.delivered === 0 && size > this.#largestMaxBytes) {
           this.oversized ??= new OversizedWatch(this.#core);
-          this.oversized.onRefused(this.#core.sender.preparedSequence, size, request.bytesLeft);
+          this.oversized.onRefused(this.#core.sender.preparedSequence, size, this.#largestMaxBytes);
         }
         this.#end(request, result);
       }

@@ -52,3 +52,16 @@ test("a worker that asks for more once its buffer is processed causes no warning
   rig.time.advance(120_000);
   expect(warningsOf(rig)).toEqual([]);
 });
+
+test("a worker that refills its buffer in small parts for a long time causes no warning", () => {
+  const rig = withLargeMessage();
+  const inbox = rig.inbox("in");
+  rig.pull(inbox, { batch: 1, max_bytes: 1100 });
+  rig.ack(inbox.take()[0]);
+  for (let round = 0; round < 3; round++) {
+    rig.pull(inbox, { batch: 10, max_bytes: 300 });
+    expect(inbox.brief()).toEqual([refusal]);
+    rig.time.advance(15_000);
+  }
+  expect(warningsOf(rig)).toEqual([]);
+});
