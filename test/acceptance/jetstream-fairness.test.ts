@@ -161,7 +161,7 @@ test("a long backlog on disk is read exactly, past deleted jobs and other subjec
         headers: fields,
       });
     }
-    await client.request("long.job.last", "", { Tenant: "last" });
+    await client.request("long.job.last", "", { Tenant: "last", "Nats-Msg-Id": "last" });
     await client.api("STREAM.MSG.DELETE.LONG", { seq: 3001 });
     await client.api("STREAM.MSG.DELETE.LONG", { seq: 3006, no_erase: true });
   }
