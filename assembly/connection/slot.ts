@@ -19,8 +19,10 @@ export const FLAG_NO_RESPONDERS: u32 = 64;
 export const FLAG_DECIDES_SUBSCRIPTIONS: u32 = 128;
 export const FLAG_REPORTS_FIRST_PING: u32 = 256;
 export const FLAG_SYSTEM: u32 = 512;
+/** A hub whose mappings or imports may lead into a bucket. */
+export const FLAG_BUCKET_HUB: u32 = 4096;
 /** The flags that `setSlotOptions` replaces. */
-export const OPTION_FLAGS: u32 = 1022;
+export const OPTION_FLAGS: u32 = 1022 | FLAG_BUCKET_HUB;
 export const FLAG_TOUCHED: u32 = 1024;
 export const FLAG_OVERFLOWED: u32 = 2048;
 export const FLAG_AWAITS_PONG: u32 = 8192;

@@ -36,6 +36,8 @@ export interface AliasDeps {
 export interface FoundAliases {
   readonly aliases: readonly BucketAlias[];
   readonly isComplete: boolean;
+  /** Whether a mapping, import or hub names a bucket, even if that yields no alias. */
+  readonly hasBuckets: boolean;
   /** The accounts on whose definitions and hubs the result depends. */
   readonly accounts: ReadonlySet<Account>;
 }
@@ -99,7 +101,8 @@ export function findBucketAliases(deps: AliasDeps, home: Account): FoundAliases 
   const accounts = withExporters(deps, home);
   const sources = new Map<Account, readonly string[]>();
   const examined: BucketAlias[] = [];
-  const patterns = new Set([...accounts].some((one) => namesBucket(deps, one)) ? [anyTail] : []);
+  const hasBuckets = [...accounts].some((one) => namesBucket(deps, one));
+  const patterns = new Set(hasBuckets ? [anyTail] : []);
   for (const pattern of patterns.values().take(maxExaminedPatterns)) {
     const alias = examine(deps, home, pattern);
     if (alias !== null) {
@@ -120,7 +123,7 @@ export function findBucketAliases(deps: AliasDeps, home: Account): FoundAliases 
     aliasIndex.coveringCandidates(leading, pattern).some((one) => isSubset(pattern, one.pattern));
   // Exemptions come first, so that a truncated list forbids nothing that is harmless.
   const aliases = [...examined.filter(isExemption).filter(isCovered), ...leading];
-  return { aliases, isComplete: patterns.size <= maxExaminedPatterns, accounts };
+  return { aliases, isComplete: patterns.size <= maxExaminedPatterns, hasBuckets, accounts };
 }
 
 function withExporters({ accounts }: AliasDeps, home: Account): ReadonlySet<Account> {

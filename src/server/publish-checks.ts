@@ -11,7 +11,10 @@ import type { Log } from "../ports/log.ts";
 export function installPublishChecks(
   broker: Broker,
   log: Log,
-  deps: Omit<InspectionDeps, "mayCrossLeafLink" | "hasHubInterest" | "keysAtHubs">,
+  deps: Omit<
+    InspectionDeps,
+    "mayCrossLeafLink" | "hasHubInterest" | "hasBucketHubInterest" | "keysAtHubs"
+  >,
 ): void {
   const { connections, fabric } = broker;
   const sessionsFor = ({ account, subject }: Destination) =>
@@ -33,11 +36,19 @@ export function installPublishChecks(
   // A message from a route never goes to a hub, so only this server's own links count.
   const hasHubInterest = (destination: Destination): boolean =>
     sessionsFor(destination).some((session) => session?.kind === "leafnode" && session.isMidgeHub);
+  const hasBucketHubInterest = (destination: Destination): boolean =>
+    sessionsFor(destination).some((session) => session?.kind === "leafnode" && session.isBucketHub);
   const keysAtHubs = (destination: Destination): readonly string[] =>
     sessionsFor(destination).flatMap((session) =>
       session?.kind === "leafnode" ? (session.keysAtHub?.(destination.subject) ?? []) : [],
     );
-  const inspection = { ...deps, mayCrossLeafLink, hasHubInterest, keysAtHubs };
+  const inspection = {
+    ...deps,
+    mayCrossLeafLink,
+    hasHubInterest,
+    hasBucketHubInterest,
+    keysAtHubs,
+  };
   broker.clients.isStored = deps.isStored;
   broker.clients.inspector = (...first) => {
     const { inspectForJetStream } = loadEntryInspection();

@@ -132,6 +132,11 @@ export interface SlotOptions {
   readonly reportsFirstPing: boolean;
   /** May publish to $SYS.> (only in the system account); else such a publish is publishDenied. */
   readonly isSystem: boolean;
+  /**
+   * A link to a hub whose mappings or imports may lead into a bucket. A restricted user's publish
+   * is inspected if the link has subscription interest in its reply subject.
+   */
+  readonly isBucketHub?: boolean;
   readonly maxPayload: number;
   /** 0 is no limit. */
   readonly maxSubscriptions: number;

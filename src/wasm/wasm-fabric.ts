@@ -72,6 +72,7 @@ const flagNoResponders = 64;
 const flagDecides = 128;
 const flagFirstPing = 256;
 const flagSystem = 512;
+const flagBucketHub = 4096;
 
 export class WasmFabric implements Fabric {
   readonly #exports: FabricExports;
@@ -692,6 +693,7 @@ function optionFlags(options: SlotOptions): number {
     (options.noResponders ? flagNoResponders : 0) |
     (options.decidesSubscriptions ? flagDecides : 0) |
     (options.reportsFirstPing ? flagFirstPing : 0) |
+    (options.isBucketHub ? flagBucketHub : 0) |
     (options.isSystem ? flagSystem : 0)
   );
 }

@@ -261,7 +261,8 @@ export class DeliveryLinks {
   ): SlotIndex {
     const isRouted = of === linkKind.route || of === linkKind.gateway;
     const permissions = spec ? this.#fabric.openPermissions(spec) : noPermissions;
-    const plain = { ...plainOptions, account, permissions, noResponders: false };
+    const isBucketHub = of === linkKind.hub && link !== 1;
+    const plain = { ...plainOptions, account, permissions, noResponders: false, isBucketHub };
     const slot = this.#fabric.openSlot({ ...plain, connected: true, echo: false, headers });
     const options = {
       kind: of,

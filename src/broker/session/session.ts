@@ -46,6 +46,8 @@ export interface Link extends ConnectionSession {
   readonly isSpoke?: boolean;
   /** Whether the peer is this server's hub, and knows the standby groups of stopping servers. */
   readonly isMidgeHub?: boolean;
+  /** Whether the peer is this server's hub, and may lead subjects into a bucket. */
+  readonly isBucketHub?: boolean;
   /** Returns the keys of buckets into which the peer, as this server's hub, leads the subject. */
   keysAtHub?(subject: string): readonly string[];
   /**

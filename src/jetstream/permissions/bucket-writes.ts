@@ -36,6 +36,8 @@ const maxMarkPrefixTokens = 16;
 export interface BucketDeps extends RightsDeps {
   /** Whether a hub that reads marks has subscription interest. nats-server would store them. */
   hasHubInterest(destination: Destination): boolean;
+  /** The same, but only for the hubs whose mappings or imports may lead into a bucket. */
+  hasBucketHubInterest(destination: Destination): boolean;
   /** Returns the keys that the subject becomes according to the bucket aliases of hubs. */
   keysAtHubs(destination: Destination): readonly string[];
 }
@@ -120,14 +122,14 @@ function markForHub(
   const { account } = published;
   const named = targets.filter((subject) => isValidLiteral(subject) && !plainReply.test(subject));
   const stored = new Set(ofStored);
-  const isOpen = (one: Destination): boolean => !isInBucket(one) && deps.hasHubInterest(one);
+  const isOpen = (one: Destination): boolean => !isInBucket(one) && deps.hasBucketHubInterest(one);
   const hasOpenTarget = named.some(
     (subject) =>
       (stored.has(subject) || !permissions.mayPublishAll(subject)) && isOpen({ account, subject }),
   );
   const reached = isRollup || hasOpenTarget ? (reachedFrom(deps.accounts, published) ?? []) : [];
   const sent = reached.filter(deps.hasHubInterest);
-  if (!sent.some((one) => hasOpenTarget || isOpen(one))) {
+  if (!sent.some((one) => hasOpenTarget || !isInBucket(one))) {
     return null;
   }
   const rolledUp = isRollup ? sent : [];

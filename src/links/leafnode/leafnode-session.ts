@@ -156,7 +156,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   permissions: LeafnodePermissions = unrestricted;
   /** The subjects that the peer, as this server's hub, leads into a bucket. */
   hubAliases: readonly BucketAlias[] = [];
-  #advertisedAliases: JsonObject = {};
+  /** Whether the peer, as this server's hub, has ever advertised aliases, even an empty list. */
+  isBucketHub = false;
+  #advertisedAliases: JsonObject | null = null;
   #takesHeaders = false;
   /** The peer announced `midge_imports`. Only the dialling side knows this. */
   protected peerNegotiatesImports = false;
@@ -297,6 +299,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       headers: this.#takesHeaders,
       decidesSubscriptions: account.streamImports.length > 0,
       isSystem: this.own.isSystemAccount(account),
+      isBucketHub: this.isBucketHub,
     };
   }
 
@@ -590,7 +593,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       const what = "Too many mappings and imports to advertise all that lead into buckets";
       this.log("warn", `${what}: responders on the leaf node can be made to reply into the others`);
     }
-    if (!sameValue(json, this.#advertisedAliases)) {
+    const advertised = this.#advertisedAliases;
+    if (advertised === null ? found.hasBuckets : !sameValue(json, advertised)) {
       this.#advertisedAliases = json;
       this.resendInfo({ bucketAliases: json });
     }
@@ -599,6 +603,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   protected takeHubAliases({ bucketAliases }: LinkInfo): void {
     if (this.account !== null && this.isSpoke && bucketAliases !== null) {
       this.hubAliases = decodeAliases(bucketAliases, this.#inForce.outgoing);
+      this.isBucketHub = true;
+      this.applySlotOptions(this.#slotOptions(this.account));
       this.own.bucketAliases.onHubChanged(this.account);
     }
   }

@@ -316,15 +316,15 @@ describeFabrics("inspection", (implementation) => {
     ["PUB a hub.other 0\r\n\r\n", true],
     ["PUB $JS.get hub.own 0\r\n\r\n", true],
     ["PUB a hub.own 0\r\n\r\n", false],
-    ["PUB a leaf.other 0\r\n\r\n", false],
+    ["PUB a plain.other 0\r\n\r\n", false],
     ["PUB a my.inbox 0\r\n\r\n", false],
     ["PUB a _INBOX.other 0\r\n\r\n", false],
   ])("selects a reply subject that a hub may redirect: %j %p", (publish, isSelected) => {
     const here = new Stage(implementation.create(1));
     const plain = { cluster: "", namesAccount: false, takesOrigin: false };
-    for (const name of ["hub", "leaf"] as const) {
-      const link = here.client();
-      here.fabric.links.open(link.slot, { ...plain, kind: linkKind[name] });
+    for (const name of ["hub", "plain"]) {
+      const link = here.client({ isBucketHub: name === "hub" });
+      here.fabric.links.open(link.slot, { ...plain, kind: linkKind.hub });
       link.send(`LS+ ${name}.*\r\nLS+ _INBOX.*\r\n`);
     }
     const permissions = here.permissions({ publishAllow: ["a", "$JS.>", "hub.own"] });

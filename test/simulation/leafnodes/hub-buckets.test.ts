@@ -179,6 +179,30 @@ describe.each([...layouts])("with %s", (layout) => {
   });
 });
 
+test("a custom inbox is marked only once the hub leads a subject into a bucket", async () => {
+  const servers = new ConfiguredServers();
+  const hub = (mapping: string): string => `leafnodes { port: 7422 }
+    accounts { APP { mappings { ${mapping} }, users: [${user("cfg")}, ${user("link")}] } }`;
+  servers.start(0, hub('"cfg.*": "plain.{{wildcard(1)}}"'));
+  startLeafnodes(servers, "one hub server", user("ann", { publish: ["time"] }), "");
+  await servers.run(3000);
+  const [watcher, ann] = [servers.client(0, "cfg"), servers.client(leaf, "ann")];
+  await servers.run(100);
+  const marked: boolean[] = [];
+  watcher.subscribe(">", ({ headers }) => marked.push(headers.includes("Midge-")));
+  const publish = async (): Promise<void> => {
+    await servers.run(500);
+    ann.publish("time", "", "answers.own");
+    ann.publish("time", "", "", "Nmqtt-Reply: answers.own\r\n");
+    await servers.run(100);
+  };
+  await publish();
+  // This mapping yields no alias, because only some of its subjects become keys.
+  servers.reload(0, hub('"cfg.*": "$KV.{{split(1,_)}}"'));
+  await publish();
+  expect(marked).toEqual([false, false, true, true]);
+});
+
 test("a user with confined: false is not marked", async () => {
   const { changes } = await start("one hub server", { publish: ["cfg.own"], confined: false });
   expect(await changes("cfg", "cfg.own", "x", "", rollup)).toBe(true);
