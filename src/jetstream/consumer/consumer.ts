@@ -620,8 +620,8 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#updateKeys();
   }
 
-  onExpiring(below: number): void {
-    this.#beforeExpiry = countBeforeExpiry(this.#core, below);
+  onExpiring(below: number, limit: StreamLimit): void {
+    this.#beforeExpiry = countBeforeExpiry(this.#core, below, limit);
   }
 
   onExpired(below: number, limit: StreamLimit): void {

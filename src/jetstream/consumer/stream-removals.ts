@@ -1,7 +1,8 @@
 // Updates a running consumer when its stream removes messages: its cursor, its ledger and its count
 // of missed messages.
 
-import type { StreamLimit } from "../stream/removal/limit-removals.ts";
+import { type StreamLimit, streamLimit } from "../stream/removal/limit-removals.ts";
+import type { Pending } from "./ack/pending.ts";
 import type { OwnedCore } from "./consumer-core.ts";
 import {
   applyPurge,
@@ -10,13 +11,17 @@ import {
   followsPurgeProgress,
 } from "./state/removals.ts";
 
+type Delivery = readonly [sequence: number, consumerSequence: number, deliveries: number];
+
 /** The numbers of undelivered and of unacknowledged messages. */
 export interface Unfinished {
   readonly undelivered: number;
   readonly pending: number;
+  /** The unacknowledged messages that max_msgs or max_bytes removes. Each gets an advisory. */
+  readonly evicted: readonly Delivery[];
 }
 
-export const nothingUnfinished: Unfinished = { undelivered: 0, pending: 0 };
+export const nothingUnfinished: Unfinished = { undelivered: 0, pending: 0, evicted: [] };
 
 export function followRemoval(
   core: OwnedCore,
@@ -52,11 +57,27 @@ export function followRemoval(
  * A bulk removal for a limit may empty the store without naming its messages, so the missed ones
  * are the difference between two counts.
  */
-export function countBeforeExpiry({ cursor, ledger }: OwnedCore, below: number): Unfinished {
+export function countBeforeExpiry(
+  { cursor, ledger }: OwnedCore,
+  below: number,
+  limit: StreamLimit,
+): Unfinished {
   const hasAny = cursor.next < below || ledger.order !== null;
   const undelivered = hasAny ? (cursor.exactPending ?? 0) : 0;
   const pending = ledger.pendingBelow(below);
-  return undelivered + pending === 0 ? nothingUnfinished : { undelivered, pending };
+  if (undelivered + pending === 0) {
+    return nothingUnfinished;
+  }
+  const evicted = oldestOf(ledger.pending, limit === streamLimit.maxAge ? 0 : pending);
+  return { undelivered, pending, evicted };
+}
+
+function oldestOf(pending: Pending, count: number): readonly Delivery[] {
+  const oldest: Delivery[] = [];
+  for (let at = pending.first(); oldest.length < count; at = pending.after(at)) {
+    oldest.push([pending.sequence(at), pending.consumerSequence(at), pending.deliveries(at)]);
+  }
+  return oldest;
 }
 
 export function followExpiry(
@@ -70,6 +91,11 @@ export function followExpiry(
   const missed = undelivered + before.pending - core.ledger.pendingBelow(below);
   if (missed > 0 && !core.isFenced) {
     core.noteMissed(limit, missed);
+    for (const [sequence, consumerSequence, deliveries] of before.evicted) {
+      if (!core.ledger.isUnfinished(sequence)) {
+        core.onPendingRemoved(sequence, consumerSequence, deliveries, false);
+      }
+    }
   }
 }
 

@@ -47,7 +47,7 @@ export interface StreamListener {
    * This server is about to remove the messages below this sequence in bulk, for a limit.
    * `onExpired` follows, after `onPurged` if any message was removed.
    */
-  onExpiring?(below: number): void;
+  onExpiring?(below: number, limit: StreamLimit): void;
   onExpired?(below: number, limit: StreamLimit): void;
   /** Absent or null unless the listener counts its undelivered messages. */
   readonly backlog?: Backlog | null;

@@ -95,7 +95,7 @@ export class Removal {
     const limit = isBulk ? this.#limitRemovals.limitBelow(below, isEviction) : null;
     const expiring = limit === null ? noListeners : [...this.#groups.listeners()];
     for (const listener of expiring) {
-      listener.onExpiring?.(below);
+      listener.onExpiring?.(below, limit ?? streamLimit.maxAge);
     }
     this.#isPurging = !isEviction;
     try {

@@ -334,6 +334,19 @@ test("a message that is removed from the stream is no longer pending", () => {
   expect(rig.consumer.status()).toMatchObject({ ackPending: 1, pending: 0 });
 });
 
+test("a lowered limit reports each pending message of the ranges that it removes", () => {
+  const rig = new ConsumerRig().start().store(2000);
+  rig.ack(fetched(rig, 600)[0]);
+  const { stream } = rig.rig;
+  stream.update({ ...stream.config, maxMessages: 1500 });
+  rig.time.turn();
+  const deleted = rig.advice.filter(({ event }) => event.reason !== undefined);
+  expect(deleted.map(({ event }) => event.stream_seq)).toEqual(
+    Array.from({ length: 499 }, (_, at) => at + 2),
+  );
+  expect(rig.consumer.status()).toMatchObject({ ackPending: 100, pending: 1400 });
+});
+
 test("a purge clears all pending acknowledgements", () => {
   const rig = new ConsumerRig().start().store(30);
   fetched(rig, 5);
