@@ -2,8 +2,10 @@
 // clients must see what they would see with a warm cache.
 
 import { describe, expect, test } from "bun:test";
+import { required } from "../../../../src/base/assert.ts";
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
 import type { SimulatedPageCache } from "../../host/simulated-page-cache.ts";
+import { leaderOf } from "../support/maintained-stream.ts";
 import { untilHealthy } from "../support/server-health.ts";
 import { createStream, lead, succeeded } from "../support/stored-files.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
@@ -45,6 +47,12 @@ class ColdStream {
 
   total(field: "blockingReads" | "loads" | "loadedBytes" | "maxConcurrentLoads"): number {
     return this.caches.reduce((sum, cache) => sum + cache[field], 0);
+  }
+
+  /** The blocking reads of the stream's leader, or of the only server. */
+  async blockingReadsOfLeader(): Promise<number> {
+    const at = this.caches.length === 1 ? 0 : await leaderOf(this.cluster);
+    return required(this.caches[at], "the leader has no page cache").blockingReads;
   }
 
   change(settings: Partial<SimulatedPageCache>): void {
@@ -403,7 +411,7 @@ describe.each([{}, { compression: "s2" }, { num_replicas: 3 }])(
         const { purged } = JSON.parse(await stream.cluster.ask(0, purge, request, succeeded));
         expect([purged, await countOf(stream)]).toEqual([count, messages - count]);
         // The leader reads the new first message. Followers read the range of each entry.
-        const ofLeader = Math.min(...stream.caches.map((cache) => cache.blockingReads));
+        const ofLeader = await stream.blockingReadsOfLeader();
         expect(ofLeader <= 1).toBe(keepsPages);
       }),
     );
@@ -464,11 +472,11 @@ describe.each([{}, { num_replicas: 3 }])(
     ])("%j keeps the last ten (the page cache keeps pages: %p)", (limit, keepsPages) =>
       play(config, async (stream) => {
         stream.change({ keepsPages, loadMillis: 1 });
-        const { cluster, caches } = stream;
+        const { cluster } = stream;
         const response = await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", update(limit), succeeded);
         expect(JSON.parse(response).state).toMatchObject({ messages: 10, first_seq: 591 });
         // The leader blocks only in the first step, and for the new first message.
-        const ofLeader = Math.min(...caches.map((cache) => cache.blockingReads));
+        const ofLeader = await stream.blockingReadsOfLeader();
         expect(ofLeader <= 2 || !keepsPages).toBe(true);
       }),
     );
