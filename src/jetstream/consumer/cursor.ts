@@ -20,6 +20,7 @@ import {
   readNext,
 } from "../store/message-reads.ts";
 import type { MessageView } from "../store/message-view.ts";
+import { isLocal } from "../store/store-tier.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -427,7 +428,7 @@ export class Cursor implements Backlog {
     const isDense =
       stream.visibleSequence - next >= minDenseReads &&
       this.#lasts === null &&
-      next >= (store.tier?.firstLocalSequence ?? 0) &&
+      isLocal(store, next) &&
       !isAwaited(store, next) &&
       (this.#basis + stream.storedFor(this.#listener)) * denseRatio >=
         store.state.lastSequence - next;

@@ -5,6 +5,7 @@
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { MessageStore } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
+import { isLocal } from "./store-tier.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import { attemptRead, UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
 
@@ -226,11 +227,7 @@ function readKnownLast(store: MessageStore, last: number, into: MessageView): Re
 export function endOfCached(store: MessageStore, from: number, below: number): number {
   const { bytes, messages } = store.state;
   const stride = Math.ceil((probedBytes * messages) / Math.max(1, bytes));
-  if (
-    store.integrity === undefined ||
-    from < (store.tier?.firstLocalSequence ?? 0) ||
-    below - from <= stride
-  ) {
+  if (store.integrity === undefined || !isLocal(store, from) || below - from <= stride) {
     return below;
   }
   const view = new MessageView("ahead");

@@ -183,6 +183,14 @@ export interface StoreTier {
   retain(maxLocalBytes: number, maxLocalAgeMicros: number): void;
 }
 
+/** Whether the messages from this sequence on are read from the store and not from the bucket. */
+export function isLocal(
+  store: { readonly tier?: StoreTier | undefined },
+  sequence: number,
+): boolean {
+  return sequence >= (store.tier?.firstLocalSequence ?? 0);
+}
+
 /** The number of a store's messages that only the bucket has. */
 export function remoteOnlyCount(store: {
   readonly index: { countBetween(first: number, last: number): number };

@@ -13,6 +13,7 @@ import { keepsExpired } from "../../../protocol/migration-copy.ts";
 import { endOfRange } from "../../store/index/search-costs.ts";
 import { endOfCached } from "../../store/message-reads.ts";
 import { MessageView } from "../../store/message-view.ts";
+import { isLocal } from "../../store/store-tier.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
@@ -487,8 +488,7 @@ export class Expiry {
     const end = endOfRange(store, firstSequence, count, lastSequence + 1);
     // A search of the whole stream would read from disk in every step. In the tier, it needs fewer
     // downloads than a search of each range.
-    const isLocal = firstSequence >= (store.tier?.firstLocalSequence ?? 0);
-    const below = ages.firstSince(before, isLocal ? end : lastSequence + 1);
+    const below = ages.firstSince(before, isLocal(store, firstSequence) ? end : lastSequence + 1);
     if (below > lastSequence) {
       this.#expireBelow(below);
     } else if (below > firstSequence) {

@@ -6,6 +6,7 @@ import { blockBytes } from "../../../storage/block/block.ts";
 import { recordOverhead } from "../../../storage/log/record.ts";
 import { endOfRange, isDenseRange } from "../../store/index/search-costs.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import { isLocal } from "../../store/store-tier.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { coldSequence } from "../../store/unreadable.ts";
 import type { Scans } from "../scans.ts";
@@ -25,8 +26,7 @@ export function loadOldest(
   count: number,
   onLoaded: () => void,
 ): Disposable | null {
-  const isLocal = from >= (store.tier?.firstLocalSequence ?? 0);
-  if (count <= 0 || store.removalLoads === undefined || !isLocal) {
+  if (count <= 0 || store.removalLoads === undefined || !isLocal(store, from)) {
     return null;
   }
   // The store also reads the time of its new first message.

@@ -11,6 +11,7 @@ import { averageRecordCost, endOfRange, maxStepCost } from "../../store/index/se
 import { describeMessage } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
+import { isLocal } from "../../store/store-tier.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead, UnreadableError } from "../../store/unreadable.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
@@ -355,8 +356,8 @@ class WidePurge {
     }
     const { firstSequence, lastSequence, messages, subjects } = store.state;
     const hasHeads = yield* hasStoredHead(store, Math.floor((firstSequence + lastSequence) / 2));
-    const isLocal = firstSequence >= (store.tier?.firstLocalSequence ?? 0);
-    if (hasHeads || (!this.#hasBoundary && isLocal && subjects <= maxCountedSubjects)) {
+    const isCountCheap = isLocal(store, firstSequence) && subjects <= maxCountedSubjects;
+    if (hasHeads || (!this.#hasBoundary && isCountCheap)) {
       const matches = yield* store.search.count(wanted, 1);
       this.#expectMatches(matches, messages, lastSequence + 1 - firstSequence);
       this.#usesHeads = hasHeads && matches * headsShare >= messages;
