@@ -340,8 +340,8 @@ test("a lowered limit reports each pending message of the ranges that it removes
   const { stream } = rig.rig;
   stream.update({ ...stream.config, maxMessages: 1500 });
   rig.time.turn();
-  const deleted = rig.advice.filter(({ event }) => event.reason !== undefined);
-  expect(deleted.map(({ event }) => event.stream_seq)).toEqual(
+  const deleted = rig.advice.filter(({ event }) => "reason" in event);
+  expect(deleted.map(({ event }) => event["stream_seq"])).toEqual(
     Array.from({ length: 499 }, (_, at) => at + 2),
   );
   expect(rig.consumer.status()).toMatchObject({ ackPending: 100, pending: 1400 });
