@@ -2,14 +2,15 @@
 // to skip and which to repeat.
 
 import { unreachable } from "../base/assert.ts";
-import { accepted } from "../base/result.ts";
+import { accepted, type Result } from "../base/result.ts";
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import { inParallel } from "../client/concurrency.ts";
 import { extensionIn } from "../client/midge-extension.ts";
 import { shareSubjects } from "../config/subject-lists.ts";
-import { Fields } from "../formats/json-fields.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import { awaitConnection } from "./declared-copies.ts";
+import { differencesOf } from "./differences.ts";
 import { failed, type Outcome, outcomeOf } from "./outcome.ts";
 import { PausedWorkers, type PausingDeps } from "./paused-workers.ts";
 import { hasPendingRetention, withFinalRetention } from "./pending-retention.ts";
@@ -120,10 +121,8 @@ class Executor {
     const { stream, consumer } = change.definition;
     const action = change.kind === "missing" ? "create" : "update";
     if (consumer === null) {
-      const outcome = outcomeOf(
-        change,
-        await this.#deps.send(`STREAM.${action.toUpperCase()}.${stream}`, config),
-      );
+      const reply = await this.#deps.send(`STREAM.${action.toUpperCase()}.${stream}`, config);
+      const outcome = await this.#outcomeOfWrite(write, reply);
       this.#writes.set(change, outcome);
       if (action === "create") {
         this.#creations.set(stream, outcome.failure);
@@ -138,7 +137,33 @@ class Executor {
     const sent = pauseMillis ? await this.#workers.withPause(change, config, pauseMillis) : config;
     const body = { stream_name: stream, config: sent, action };
     const reply = await this.#deps.send(`CONSUMER.CREATE.${stream}.${consumer}`, body);
-    this.#writes.set(change, outcomeOf(change, reply));
+    this.#writes.set(change, await this.#outcomeOfWrite(write, reply));
+  }
+
+  /**
+   * A cluster of nats-server can refuse the second copy of a creation as a different configuration,
+   * for example if it has an empty list. The stored configuration shows whether the first
+   * succeeded.
+   */
+  async #outcomeOfWrite(
+    { change, config }: Write,
+    reply: Result<JsonObject, ApiFailure>,
+  ): Promise<Outcome> {
+    const { definition, kind } = change;
+    const { stream, consumer } = definition;
+    const code = !reply.ok && reply.refusal.isRepeated ? reply.refusal.code : null;
+    if (kind !== "missing" || !existenceCodes.includes(code)) {
+      return outcomeOf(change, reply);
+    }
+    const stored = await this.#deps.send(
+      consumer === null ? `STREAM.INFO.${stream}` : `CONSUMER.INFO.${stream}.${consumer}`,
+    );
+    const given = Object.fromEntries(
+      Object.keys(definition.given).map((key) => [key, config[key]]),
+    );
+    const isAsSent =
+      stored.ok && differencesOf({ ...definition, given }, stored.value).length === 0;
+    return outcomeOf(change, isAsSent ? stored : reply);
   }
 
   #awaitsResumption(change: Change): boolean {
@@ -263,6 +288,11 @@ class Executor {
     return (part && this.#writes.get(part)?.failure) ?? null;
   }
 }
+
+const existenceCodes: readonly (number | null)[] = [
+  apiErrorCode.streamNameInUse,
+  apiErrorCode.consumerExists,
+];
 
 const dependencyCodes: readonly (number | null)[] = [
   apiErrorCode.subjectOverlap,

@@ -163,8 +163,8 @@ export class Reconciler {
     if (this.#silence !== null && this.#silence.count >= maxConcurrentRequests) {
       return refused(this.#silence.failure);
     }
-    // Every request is idempotent: a creation or an update succeeds again with the same
-    // configuration, and a pause is set to a fixed time or ended.
+    // Every request is idempotent: a second creation or update with the same configuration changes
+    // nothing, and a pause is set to a fixed time or ended.
     const reply = await this.#jetStream.request(operation, body, { headers });
     this.#silence =
       !reply.ok && reply.refusal.description === timeoutError

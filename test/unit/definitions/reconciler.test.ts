@@ -5,6 +5,7 @@ import { utf8Bytes } from "../../../src/base/text.ts";
 import { timeoutError } from "../../../src/client/client-connection.ts";
 import { readDefinitionsFile } from "../../../src/definitions/read-definitions.ts";
 import { Reconciler, type Requester } from "../../../src/definitions/reconciler.ts";
+import { Simulation } from "../../simulation/host/simulation.ts";
 import { memoryPorts } from "../config/loading.ts";
 
 test("many interest streams are created through a link that silently drops updates", async () => {
@@ -54,4 +55,37 @@ test.each([
   expect(outcomes.filter(({ failure }) => failure === null)).toHaveLength(120);
   expect(created.filter((body) => !body.includes("pause_until"))).toHaveLength(40);
   expect(warnings).toHaveLength(warningCount);
+});
+
+test.each([
+  ["succeeds if the stored configuration is the one that was sent", "a", true, []],
+  ["fails if another client has stored other settings", "b", true, ["exists", "exists"]],
+  ["fails if it was sent only once", "a", false, ["exists", "exists"]],
+])("a creation that is refused as existing %s", async (_name, subject, isResent, errors) => {
+  const streams = [
+    { name: "S", subjects: ["a"] },
+    { name: "T", consumers: [{ name: "c", filter_subject: "a" }] },
+  ];
+  const ports = memoryPorts({ "d.json": JSON.stringify({ streams }) });
+  const { assets } = readDefinitionsFile("d.json", ports);
+  const changes = assets.map((definition) => ({ kind: "missing", definition }) as const);
+  const responses: Readonly<Record<string, object>> = {
+    "$JS.API.STREAM.CREATE.S": { error: { err_code: 10_058, description: "exists" } },
+    "$JS.API.CONSUMER.CREATE.T.c": { error: { err_code: 10_148, description: "exists" } },
+    "$JS.API.STREAM.INFO.S": { config: { subjects: [subject] } },
+    "$JS.API.CONSUMER.INFO.T.c": { config: { filter_subject: subject } },
+  };
+  const reconciler = new Reconciler({
+    pause: () => Promise.resolve(),
+    retries: { host: new Simulation(1).machine("10.0.0.1").begin(), onSilence: "resend" },
+    request: async (request) => {
+      if (isResent) {
+        request.resend?.onResend();
+      }
+      const payload = utf8Bytes(JSON.stringify(responses[request.subject] ?? {}));
+      return accepted([{ status: 0, headers: [], payload }]);
+    },
+  });
+  const outcomes = await reconciler.perform(changes, assets, () => undefined);
+  expect(outcomes.flatMap(({ failure }) => failure?.description ?? [])).toEqual(errors);
 });
