@@ -61,6 +61,7 @@ const keySettings: readonly string[] = ["creds", "nkey", "jwt", "seed"];
 /** These can be a reference only in a context, so that a flag can give any password. */
 const passwordSettings: readonly string[] = ["password", "token"];
 const tlsSettings: readonly string[] = ["tlsca", "tlscert", "tlskey"];
+const seedForm = /\bS[A-Z2-7]{57}/;
 const unsupportedKeys: readonly string[] = ["socks_proxy", "nsc", "windows_cert_store"];
 
 /**
@@ -69,10 +70,16 @@ const unsupportedKeys: readonly string[] = ["socks_proxy", "nsc", "windows_cert_
  */
 export function loginSettings(deps: SettingsDeps, flags: FlagValues): FlagValues {
   const settings = new Map<string, string>();
+  const add = (name: string, text: string, isSaved: boolean): void => {
+    // A credentials file overrides an nkey file, which then need not exist.
+    if (name !== "nkey" || !settings.has("creds")) {
+      settings.set(name, resolved(deps, name, text, isSaved));
+    }
+  };
   for (const { name, variable } of loginFlags) {
     const value = flags.get(name) ?? (variable && deps.process.environment(variable));
     if (value) {
-      settings.set(name, resolved(deps, name, value, false));
+      add(name, value, false);
     }
   }
   const context = settings.has("no-context") ? {} : readContext(deps, settings);
@@ -80,7 +87,7 @@ export function loginSettings(deps: SettingsDeps, flags: FlagValues): FlagValues
   for (const flag of loginFlags) {
     const value = context[flag.key];
     if (value && !settings.has(flag.name) && !replaced.includes(flag.name)) {
-      settings.set(flag.name, resolved(deps, flag.name, String(value), true));
+      add(flag.name, String(value), true);
     }
   }
   return settings;
@@ -118,12 +125,20 @@ function readContext({ disk, process }: SettingsDeps, settings: FlagValues): Jso
   return parsed.value;
 }
 
+function mayBeReference(name: string, text: string, isSaved: boolean): boolean {
+  return (
+    keySettings.includes(name) ||
+    tlsSettings.includes(name) ||
+    (isSaved && (passwordSettings.includes(name) || /^(?:file|env):\/\//.test(text)))
+  );
+}
+
 /** Returns the path of a TLS file, and the content of any other setting. */
 function resolved(deps: SettingsDeps, name: string, text: string, isSaved: boolean): string {
-  const isSecret = keySettings.includes(name) || (isSaved && passwordSettings.includes(name));
-  if (!isSecret && !tlsSettings.includes(name)) {
+  if (!mayBeReference(name, text, isSaved)) {
     return text;
   }
+  const isTlsFile = tlsSettings.includes(name);
   const [prefix = ""] = /^(?:(?:file|env|op|nsc):\/\/|data:)/i.exec(text) ?? [];
   const [scheme, rest] = [prefix.toLowerCase(), text.slice(prefix.length)];
   const fail = (problem: string): never => {
@@ -131,16 +146,20 @@ function resolved(deps: SettingsDeps, name: string, text: string, isSaved: boole
   };
   if (scheme === "file://" || (scheme === "" && isPath(name, text))) {
     const path = isSaved || scheme !== "" ? expandedPath(deps, rest) : rest;
-    return isSecret ? withoutLineEnd(deps.disk.readText(path)) : path;
+    // The error of a missing file would print the seed.
+    if (seedForm.test(path) && !deps.disk.exists(path)) {
+      fail("contains a seed instead of the path of a file");
+    }
+    return isTlsFile ? path : withoutLineEnd(deps.disk.readText(path));
   }
   if (scheme === "") {
     return text;
   }
-  if (isSecret && scheme === "env://") {
+  if (!isTlsFile && scheme === "env://") {
     const value = deps.process.environment(rest);
     return withoutLineEnd(value || fail(`cannot be read: the variable ${rest} is not set`));
   }
-  if (isSecret && scheme === "data:") {
+  if (!isTlsFile && scheme === "data:") {
     return withoutLineEnd(embeddedText(rest) ?? fail("is not valid base64 after data:;base64,"));
   }
   return fail(`uses ${scheme}, which is not supported: give --${name} a file or value instead`);

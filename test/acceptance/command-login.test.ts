@@ -81,8 +81,9 @@ test("a context can embed its secrets, or refer to a file or a variable", async 
     seed: `${seed}\n`,
     pair: `${seed}\n${key.getPublicKey()}\n`,
     password: "secret \r\n",
+    user: "data:app\n",
   });
-  const variables = { HOME: path, SEED: seed, PASSWORD: "secret " };
+  const variables = { HOME: path, SEED: seed, PASSWORD: "secret ", URL: server.url };
   const using = (context: object): Promise<string> => {
     writeFiles(path, { "app.json": JSON.stringify({ url: server.url, ...context }) });
     return list(["--context", `${path}/app.json`], variables);
@@ -98,11 +99,35 @@ test("a context can embed its secrets, or refer to a file or a variable", async 
     expect(await using({ user: "data:app", password })).toBe(loggedIn);
   }
   expect(await list(["-s", server.url, "--creds", "env://SEED"], variables)).toBe(loggedIn);
+  const referring = { url: "env://URL", user: "file://~/user", password: "env://PASSWORD" };
+  expect(await using(referring)).toBe(loggedIn);
 
   expect(await using({ creds: "env://NONE" })).toContain("the variable NONE is not set");
   for (const creds of [`data:,${seed}`, `data:;base64,${seed}!`]) {
     const output = await using({ creds });
     expect(output).toContain("is not valid base64");
+    expect(output).not.toContain(seed);
+  }
+});
+
+test("a command does not read an nkey file that --creds overrides", async () => {
+  using directory = temporaryDirectory();
+  const key = createUser();
+  await using server = await createServer({
+    jetStream: true,
+    config: `authorization { users: [{ nkey: ${key.getPublicKey()} }] }`,
+  });
+  writeFiles(directory.path, { seed: key.getSeed() });
+  const flags = ["-s", server.url, "--creds", `${directory.path}/seed`];
+  expect(await list(flags, { NATS_NKEY: `${directory.path}/missing` })).toBe(loggedIn);
+});
+
+test("a seed that is given instead of a path is not printed", async () => {
+  const seed = new TextDecoder().decode(createUser().getSeed());
+  const creds = `-----BEGIN USER NKEY SEED-----\n${seed}\n------END USER NKEY SEED------\n`;
+  for (const variables of [{ NATS_NKEY: seed }, { NATS_CREDS: creds }]) {
+    const output = await list(["--no-context"], variables);
+    expect(output).toContain("contains a seed instead of the path of a file");
     expect(output).not.toContain(seed);
   }
 });
