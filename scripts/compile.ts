@@ -117,6 +117,7 @@ export function compile(
 }
 
 function buildOrdered(bun: readonly string[], platform: string, path: string): void {
+  mkdirSync(join(root, "build"), { recursive: true });
   const directory = mkdtempSync(join(root, "build", "order-"));
   try {
     const recording = join(directory, "midge");
