@@ -12,10 +12,13 @@ export interface CertificateRequest {
   readonly subject: string | Uint8Array | null;
   /** Like "DNS:localhost", "email:ann@example.com", "URI:spiffe://a/b" or "IP:127.0.0.1". */
   readonly names?: readonly string[];
-  /** The default key is ECDSA with P-256. Only a certificate that issues no others may use RSA. */
+  /** The default key is ECDSA with P-256. */
   readonly hasRsaKey?: boolean;
+  /** The default is 2048. */
+  readonly rsaBits?: number;
   /** A certificate whose key is reused, as in a renewal. */
   readonly renews?: Issued;
+  /** Needs an issuer with an ECDSA key. */
   readonly isSignedWithSha1?: boolean;
   readonly isCa?: boolean;
   readonly maxPathLength?: number;
@@ -77,14 +80,18 @@ export function issueCertificate(request: CertificateRequest): Issued {
   const { privateKey } =
     request.renews ??
     (request.hasRsaKey
-      ? generateKeyPairSync("rsa", { modulusLength: 2048 })
+      ? generateKeyPairSync("rsa", { modulusLength: request.rsaBits ?? 2048 })
       : generateKeyPairSync("ec", { namedCurve: "P-256" }));
   const publicKey = createPublicKey(privateKey.export({ type: "pkcs8", format: "pem" }));
   const subject = subjectOf(request.subject);
   const [hash, algorithmId] = request.isSignedWithSha1
     ? ["sha1", "2a8648ce3d0401"]
     : ["sha256", "2a8648ce3d040302"];
-  const algorithm = sequence(objectId(algorithmId));
+  const signer = issuer?.privateKey ?? privateKey;
+  const algorithm =
+    signer.asymmetricKeyType === "rsa"
+      ? sequence(objectId("2a864886f70d01010b"), der(0x05))
+      : sequence(objectId(algorithmId));
   lastSerial += 1;
   const signed = sequence(
     der(0xa0, der(0x02, Uint8Array.of(2))),
@@ -96,7 +103,7 @@ export function issueCertificate(request: CertificateRequest): Issued {
     publicKey.export({ type: "spki", format: "der" }),
     der(0xa3, sequence(...extensionsOf(request))),
   );
-  const signature = sign(hash, signed, issuer?.privateKey ?? privateKey);
+  const signature = sign(hash, signed, signer);
   const whole = sequence(signed, algorithm, der(0x03, Uint8Array.of(0), signature));
   const lines = whole.toBase64().match(/.{1,64}/g) ?? [];
   const alone = `-----BEGIN CERTIFICATE-----\n${lines.join("\n")}\n-----END CERTIFICATE-----\n`;

@@ -39,6 +39,8 @@ const sha1Signatures: ReadonlySet<string> = new Set([
 ]);
 /** The largest RSA key in a certificate chain, as in nats-server. */
 const maxRsaBits = 8192;
+/** A shorter RSA key can be factored. nats-server has the same limit. */
+export const minRsaBits = 1024;
 
 /** `chain` leads from the peer's certificate to a trusted one, each signed by the next. */
 export function isValidChain(chain: readonly X509Certificate[], rules: ChainRules): boolean {
@@ -70,6 +72,15 @@ export function isValidChain(chain: readonly X509Certificate[], rules: ChainRule
 export function isCurrent({ validFrom, validTo }: X509Certificate): boolean {
   const now = Date.now();
   return Date.parse(validFrom) <= now && now <= Date.parse(validTo);
+}
+
+export function hasWeakKey(certificate: X509Certificate): boolean {
+  try {
+    return (certificate.publicKey.asymmetricKeyDetails?.modulusLength ?? minRsaBits) < minRsaBits;
+  } catch {
+    // A CA file may contain keys that BoringSSL cannot decode, such as Ed448.
+    return false;
+  }
 }
 
 function hasUsableKey({ publicKey }: X509Certificate): boolean {

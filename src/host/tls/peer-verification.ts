@@ -6,13 +6,14 @@ import { createHash, type X509Certificate } from "node:crypto";
 import { loggable } from "../../base/loggable.ts";
 import { NetworkError } from "../../base/server-error.ts";
 import { subjectText } from "../../formats/distinguished-name.ts";
-import type { Handshake } from "../../ports/tls.ts";
+import type { Handshake, TlsSettings } from "../../ports/tls.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import { codeOf } from "../network/bun-socket.ts";
 import { hasValidChain } from "./certificate-chain.ts";
 import { hostNameError } from "./certificate-names.ts";
-import { type ChainRules, isCurrent } from "./chain-rules.ts";
+import { type ChainRules, hasWeakKey, isCurrent, minRsaBits } from "./chain-rules.ts";
 import { alert } from "./tls-alert.ts";
+import { authoritiesOf } from "./trusted-authorities.ts";
 
 export interface Rejection {
   readonly alert: number;
@@ -75,12 +76,31 @@ export function verifyPeer(handshake: Handshake, peer: PeerEvidence): Rejection 
     return rejection(wrongHostCode, alert.badCertificate, nameError);
   }
   if (isChainValid) {
-    return null;
+    const weakKey = `certificate or its CA has an RSA key of fewer than ${minRsaBits} bits`;
+    return dependsOnWeakKey(certificate, peer, settings)
+      ? rejection("EPROTO", alert.badCertificate, weakKey)
+      : null;
   }
   // Among CAs of one name, the library may have blamed the signature of an expired certificate.
   const known = isCurrent(certificate) ? chainErrors.get(code) : outOfDate;
   const [toSend, text] = known ?? [alert.badCertificate, error.message];
   return rejection(code, toSend, text);
+}
+
+/**
+ * BoringSSL accepts RSA keys of any size. Only the peer's key and those of the CA file are checked,
+ * because reading the other CAs would slow every handshake.
+ */
+function dependsOnWeakKey(
+  certificate: X509Certificate,
+  { presented }: PeerEvidence,
+  settings: TlsSettings,
+): boolean {
+  const weakCas = settings.authorities === null ? [] : authoritiesOf(settings).weak;
+  return (
+    hasWeakKey(certificate) ||
+    weakCas.some(({ publicKey }) => presented().some((one) => one.verify(publicKey)))
+  );
 }
 
 export function usageOfPeer({ side }: Pick<Handshake, "side">): ChainRules["usage"] {

@@ -4,6 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { normalizedPem } from "../../formats/pem-text.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
 import { loadNodeTls } from "../libraries.ts";
+import { hasWeakKey } from "./chain-rules.ts";
 
 type Trusting = Pick<TlsSettings, "authorities">;
 
@@ -12,6 +13,8 @@ export interface Authorities {
   readonly usablePem: string;
   /** Without OpenSSL's "TRUSTED CERTIFICATE" entries, whose rules only the TLS library applies. */
   readonly certificates: readonly X509Certificate[];
+  /** The certificates whose keys are too short. */
+  readonly weak: readonly X509Certificate[];
   /** The lines on which the damaged entries begin. */
   readonly damagedLines: readonly number[];
 }
@@ -63,7 +66,7 @@ function parseAuthorities(text: string): Authorities {
     }
     line += entry.split("\n").length - 1;
   }
-  return { usablePem, certificates, damagedLines };
+  return { usablePem, certificates, weak: certificates.filter(hasWeakKey), damagedLines };
 }
 
 function parseCertificate(pem: string): X509Certificate | null {

@@ -182,8 +182,32 @@ const requiring = (count: number, inhibitsMapping = false): Uint8Array =>
   );
 const inhibitingAny = extension("551d36", der(0x02, Uint8Array.of(0)));
 const caWith = (...extensions: Uint8Array[]): Issued => ca({ extensions });
+const rsaRoot = (rsaBits: number): Issued =>
+  issueCertificate({ subject: `RSA ${rsaBits}`, isCa: true, hasRsaKey: true, rsaBits });
+const [weakRoot, shortestRoot] = [rsaRoot(768), rsaRoot(1024)];
+const ed448Root = {
+  ...root,
+  alone: `-----BEGIN CERTIFICATE-----
+MIIBgDCCAQCgAwIBAgIUJmbdYG0eC7y0ztX+JBAAC9y51MMwBQYDK2VxMBAxDjAM
+BgNVBAMMBWVkNDQ4MB4XDTI3MDExMDA0MjcxNloXDTI3MDExMTA0MjcxNlowEDEO
+MAwGA1UEAwwFZWQ0NDgwQzAFBgMrZXEDOgBbWJ8Eb0P1ioIt66X7c7INpYUmhdve
+EkNkv2tvC/RFk5Sn/ib/994Mi/B99UU4A2UPuBl1Xx5MdQCjUzBRMB0GA1UdDgQW
+BBT0rQ/Qc7xEqZUymn2nSzzvbK2bzzAfBgNVHSMEGDAWgBT0rQ/Qc7xEqZUymn2n
+SzzvbK2bzzAPBgNVHRMBAf8EBTADAQH/MAUGAytlcQNzAGOCEfr07KthhQMgCI30
+lg4Arb7WQCkEnXRiluJ8z9CaY1+IoIYpn9kYZ54QY3Ns8Wv/cDKNLBNZgN5yC87U
+32sYMSYPLiG5SoymzphwoIRkKGND+g440uAcZB3WaZgTQPb9iopNV85gQ6YDnu/I
+Z0kHAA==
+-----END CERTIFICATE-----
+`,
+};
 const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>> = {
   "an empty subject": [peer({ subject: null }), root],
+  "RSA keys of 1024 bits": [
+    peer({ issuer: shortestRoot, hasRsaKey: true, rsaBits: 1024 }),
+    shortestRoot,
+  ],
+  "a CA beside one with a weak key": [own, bundle(weakRoot, root)],
+  "a CA beside one with an unsupported key": [own, bundle(ed448Root, root)],
   "only its intermediate CA trusted": [peer({ issuer: issuing }), issuing],
   'the usage "any"': [peer(any), root],
   'the usage "any" below an intermediate CA': [peer({ ...any, issuer: issuing }), root],
@@ -301,6 +325,18 @@ test.each(Object.entries(invalidDuringRotation))(
     expect([isValid(own), isValid(shown)]).toEqual([true, false]);
   },
 );
+
+test.each([
+  ["its own", peer({ hasRsaKey: true, rsaBits: 768 })],
+  ["its CA's", peer({ issuer: weakRoot })],
+  ["its root's", peer({ issuer: ca({ issuer: weakRoot }) })],
+])("a peer is rejected if %s RSA key has fewer than 1024 bits", async (_, shown) => {
+  const settings = trusting(bundle(weakRoot, root));
+  const client = await accepting(settings, { cert: shown.certificate, key: shown.key });
+  const server = await dialling(settings, shown, "TLSv1.3");
+  expect(errorIn(client.outcome)).toContain("RSA key of fewer than 1024 bits");
+  expect(errorIn(server.outcome)).toContain("RSA key of fewer than 1024 bits");
+});
 
 /** Each list has the extensions of one certificate, from the root's successor to the peer. */
 function chainOf(...levels: readonly Uint8Array[][]): Issued {
