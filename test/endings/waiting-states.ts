@@ -56,11 +56,13 @@ const observer = { user: "observer", pass: "secret" };
 const publisher = { user: "publisher", pass: "secret" };
 const withUsers = { ...open, observer, publisher, appliesToLinks: false };
 const refusedLogin = { ...publisher, pass: "wrong" };
+/** A publisher may send its login only at the ending, after the whole set-up of its cell. */
+const lateLogins = "timeout: 300";
 let hash: string | null = null;
 
 function users(ofPublisher: string, more = ""): string {
   const entries = `{ user: observer, password: secret }, { user: publisher, ${ofPublisher} }`;
-  return `authorization { timeout: 30, users: [${entries}]\n${more} }`;
+  return `authorization { ${lateLogins}, users: [${entries}]\n${more} }`;
 }
 
 /** The library signs in JavaScript, which would take the CPU from an embedded server. */
@@ -137,7 +139,7 @@ function accountLookup(): Waiting {
   };
   return {
     ...withUsers,
-    config: `operator: ${operator.token()}\nresolver: URL(${accountServer.url}accounts/)\nauthorization { timeout: 30 }`,
+    config: `operator: ${operator.token()}\nresolver: URL(${accountServer.url}accounts/)\nauthorization { ${lateLogins} }`,
     observer: loginTo(known),
     publisher: loginTo(fetched),
     refusedLogin: loginTo(operator.account("unknown")),
