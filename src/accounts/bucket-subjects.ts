@@ -16,6 +16,11 @@ const maxExaminedPatterns = 8192;
 const longTailTokens = 16;
 /** The token of a sample that stands for the wildcard at this position of its pattern. */
 const placeholder = /^\*(\d+)$/;
+/**
+ * The destinations in which the published subject can supply `$KV`: those that begin with a
+ * wildcard, a function or a domain's prefix.
+ */
+const openDestination = /^(?:[*>{]|\$\d|\$JS\.(?!API\.))/;
 
 /** The `prefixTokens` of a part of a wider alias that an earlier mapping leads elsewhere. */
 export const exempt = -1;
@@ -36,7 +41,7 @@ export interface AliasDeps {
 export interface FoundAliases {
   readonly aliases: readonly BucketAlias[];
   readonly isComplete: boolean;
-  /** Whether a mapping, import or hub names a bucket, even if that yields no alias. */
+  /** Whether a mapping or import may lead into a bucket, even if that yields no alias. */
   readonly hasBuckets: boolean;
   /** The accounts on whose definitions and hubs the result depends. */
   readonly accounts: ReadonlySet<Account>;
@@ -101,8 +106,10 @@ export function findBucketAliases(deps: AliasDeps, home: Account): FoundAliases 
   const accounts = withExporters(deps, home);
   const sources = new Map<Account, readonly string[]>();
   const examined: BucketAlias[] = [];
-  const hasBuckets = [...accounts].some((one) => namesBucket(deps, one));
-  const patterns = new Set(hasBuckets ? [anyTail] : []);
+  const isNamed = [...accounts].some((one) => namesBucket(deps, one));
+  const hasBuckets =
+    isNamed || [...accounts].flatMap(targetsOf).some((target) => openDestination.test(target));
+  const patterns = new Set(isNamed ? [anyTail] : []);
   for (const pattern of patterns.values().take(maxExaminedPatterns)) {
     const alias = examine(deps, home, pattern);
     if (alias !== null) {
@@ -136,16 +143,19 @@ function withExporters({ accounts }: AliasDeps, home: Account): ReadonlySet<Acco
   return found;
 }
 
-function namesBucket(deps: AliasDeps, account: Account): boolean {
-  const targets = [
+function targetsOf(account: Account): readonly string[] {
+  return [
     ...account.importsAndExports.serviceImports.map(({ to }) => to),
     ...account.options.mappings.flatMap(({ destinations }) =>
       destinations.map(({ destination }) => destination),
     ),
   ];
+}
+
+function namesBucket(deps: AliasDeps, account: Account): boolean {
   return (
     deps.hubAliasesOf(account).length > 0 ||
-    targets.some((target) => tokensOf(target).some(isBucketToken))
+    targetsOf(account).some((target) => tokensOf(target).some(isBucketToken))
   );
 }
 

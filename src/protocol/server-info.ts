@@ -128,7 +128,7 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   readonly movesLinks: boolean;
   /**
    * Midge only, from a hub: the subjects that it leads into a bucket. Null means that they have not
-   * changed. A hub that names no bucket sends none. See leafnode/bucket-aliases.ts.
+   * changed. A hub that cannot lead into one sends none. See leafnode/bucket-aliases.ts.
    */
   readonly bucketAliases: JsonObject | null;
 }

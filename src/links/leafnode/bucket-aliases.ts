@@ -25,6 +25,8 @@ const maxAliasBytes = 64 * 1024;
 export interface AliasLink {
   /** The aliases that the peer has advertised as this server's hub. */
   readonly hubAliases: readonly BucketAlias[];
+  /** Whether the peer has advertised aliases as this server's hub, even an empty list. */
+  readonly isBucketHub: boolean;
   /** Does nothing unless the peer is a Midge leaf node of this server. */
   advertiseAliases(): void;
 }
@@ -59,15 +61,18 @@ export class BucketAliases {
   #search(home: Account): Watched {
     const { accounts, imports, toHubs } = this.#deps;
     const ofHubs = new Map<Account | null, readonly BucketAlias[]>();
-    for (const { account, hubAliases } of toHubs()) {
-      ofHubs.set(account, hubAliases.concat(ofHubs.get(account) ?? []));
+    for (const { account, hubAliases, isBucketHub } of toHubs()) {
+      if (isBucketHub) {
+        ofHubs.set(account, hubAliases.concat(ofHubs.get(account) ?? []));
+      }
     }
     const found = findBucketAliases(
       { accounts, hubAliasesOf: (one) => ofHubs.get(one) ?? [] },
       home,
     );
     const watches = [...found.accounts].map((one) => imports.watch(one, () => this.#outdate(home)));
-    return { found, watches };
+    const hasBuckets = found.hasBuckets || !found.accounts.isDisjointFrom(ofHubs);
+    return { found: { ...found, hasBuckets }, watches };
   }
 
   /** Call this when a hub of the account has advertised other aliases, or its link has closed. */

@@ -75,14 +75,13 @@ function startLeafnodes(servers: ConfiguredServers, layout: Layout, ann: string,
 }
 
 /** The hub's administrators are named after the subject that leads into their bucket. */
-async function start(layout: Layout, permissions: object, ofRemote = "") {
+async function start(layout: Layout, permissions: object, ofRemote = "", ofHub = hubConfig) {
   const servers = new ConfiguredServers();
   const hubs = layout === "a hub cluster" ? [0, 1, 2] : [0];
   for (const at of hubs) {
     const routes = hubs.length > 1 ? cluster("H", hubs) : "";
     const dials = remote("free", leaf, "hub: true, account: APP");
-    const config =
-      layout === "a hub that dials" ? hubConfig.replace("port: 7422", dials) : hubConfig;
+    const config = layout === "a hub that dials" ? ofHub.replace("port: 7422", dials) : ofHub;
     servers.start(at, `${config}\n${routes}`);
   }
   startLeafnodes(servers, layout, user("ann", permissions), ofRemote);
@@ -208,11 +207,30 @@ test("a user with confined: false is not marked", async () => {
   expect(await changes("cfg", "cfg.own", "x", "", rollup)).toBe(true);
 });
 
-test("the reply subject is checked although the remote does not export it", async () => {
-  const denied = 'deny_exports: ["cfg.>"]';
-  const { changes } = await start("one hub server", { publish: ["time"] }, denied);
-  expect(await changes("cfg", "time", "", "cfg.price")).toBe(false);
-});
+describe.each(["one hub server", "a chain of leaf nodes"] as const)(
+  "without aliases, %s",
+  (layout) => {
+    test("checks a reply subject that the remote does not export", async () => {
+      const denied = 'deny_exports: ["cfg.>", "shared.>"]';
+      const { changes } = await start(layout, { publish: ["time"] }, denied);
+      expect(await changes("cfg", "time", "", "cfg.price")).toBe(false);
+    });
+
+    test.each([
+      [">", "cfg.$KV.b.price"],
+      ["{{split(1,_)}}", "cfg.$KV_b_price"],
+      ["$1.b.price", "cfg.$KV"],
+      ["$JS.hub.API.>", "cfg.$KV.b.price"],
+    ])("checks a reply subject that names the bucket for the mapping to %s", async (to, reply) => {
+      const config = hubConfig
+        .replace(intoBucket, `"cfg.${to.endsWith(">") ? ">" : "*"}": "${to}"`)
+        .replaceAll("$KV.b.*", "plain.*")
+        .replace("store_dir: /data", "store_dir: /data, domain: hub");
+      const { changes } = await start(layout, { publish: ["time"] }, "", config);
+      expect(await changes("cfg", "time", "", reply)).toBe(false);
+    });
+  },
+);
 
 test("no get carries a stored rollup into the user's own key", async () => {
   const publish = ["cfg.own", "$JS.store.API.DIRECT.GET.>"];
