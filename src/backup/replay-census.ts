@@ -3,12 +3,12 @@
 
 import { firstWhere } from "../base/lists.ts";
 import { SequenceSet } from "../base/sequence-set.ts";
-import { utf8Bytes } from "../base/text.ts";
+import { textOfBytes, utf8Bytes } from "../base/text.ts";
 import type { ArchiveEntry } from "../formats/archive-reader.ts";
 import type { BackupApi } from "./backup-api.ts";
 import type { BackupDeps } from "./backup-deps.ts";
 import type { SavedStream } from "./manifest.ts";
-import { hasAnchor } from "./message-blocks.ts";
+import { hasAnchor, headerOf } from "./message-blocks.ts";
 import type { Packs } from "./packs.ts";
 import { type Identities, identitiesOf } from "./replay-marks.ts";
 import { downloadSnapshot } from "./snapshot-download.ts";
@@ -22,6 +22,11 @@ export interface Census {
   readonly shared: SequenceSet;
   /** Returns the form in which the stream has any other saved message, or null. */
   find(identities: Identities): "original" | "copy" | null;
+  /**
+   * Whether the subject has a schedule that may be newer than the point. A schedule removes the
+   * earlier messages of its subject, so the point has none that precedes one of its own schedules.
+   */
+  hasSchedule(subject: string): boolean;
 }
 
 /** Keeps 8 bytes for each text. No text can be added after the first lookup. */
@@ -81,6 +86,7 @@ async function readAfter(
   const sequences = new SequenceSet();
   const messages = new DigestSet(deps);
   const copied = new DigestSet(deps);
+  const scheduled = new DigestSet(deps);
   const activity = `reading ${stream}`;
   let bytes = 0;
   const onMessage = (message: ArchiveEntry): void => {
@@ -89,6 +95,9 @@ async function readAfter(
     messages.add(own);
     if (original !== null) {
       copied.add(original);
+    }
+    if (headerOf(message, "Nats-Schedule") !== null) {
+      scheduled.add(textOfBytes(message.name));
     }
     bytes += message.name.length + message.content.length;
     deps.progress(activity, bytes);
@@ -101,6 +110,7 @@ async function readAfter(
     anchor: trailer?.anchor ?? "",
     lastRemoved: (trailer?.live ?? sequences).previousAbsent(state.integer("last_seq", 0)),
     shared,
+    hasSchedule: (subject) => scheduled.has(subject),
     find: ({ own, original }) => {
       if (messages.has(own) || (original !== null && messages.has(original))) {
         return "original";

@@ -45,7 +45,7 @@ export interface ReplayCounts {
   /** An earlier run has replayed them, and a work queue or interest stream has removed the copy. */
   finished: number;
   expired: number;
-  /** They are rollups or schedules. */
+  /** They are rollups or schedules, or their copies would cancel a schedule on their subject. */
   skipped: number;
 }
 
@@ -170,7 +170,7 @@ class Replay {
     if (record?.earlier.has(sequence)) {
       return "finished";
     }
-    if (isRollupOrSchedule(message)) {
+    if (isRollupOrSchedule(message) || census.hasSchedule(textOfBytes(name))) {
       return "skipped";
     }
     if (target.config["allow_msg_ttl"] !== true && headerOf(message, "Nats-TTL") !== null) {

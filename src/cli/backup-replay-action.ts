@@ -46,7 +46,7 @@ function printPlan(out: BackupOutput, stream: string, { counts, receivers }: Rep
     `${present} present`,
     finished > 0 && `${finished} replayed earlier`,
     expired > 0 && `${expired} expired`,
-    skipped > 0 && `${skipped} skipped as rollups or schedules`,
+    skipped > 0 && `${skipped} skipped as rollups or schedules, or to keep a schedule`,
   ].filter((text) => text !== false);
   out.line(`${plural(missing, "message")} to replay; ${others.join(", ")}`);
   if (missing === 0) {

@@ -239,6 +239,18 @@ standalone("a job that a schedule has fired returns, and ends no newer schedule"
   expect(await bodies(world)).toEqual(["waiting", "fired"]);
 });
 
+standalone("it skips the messages whose copies would cancel a schedule", async (world) => {
+  await world.addStream("S", { allow_msg_schedules: true });
+  const schedule = "Nats-Schedule: @at 2200-01-01T00:00:00Z\r\nNats-Schedule-Target: s.run";
+  await world.put("s.timer", "cancelled");
+  await world.put("s.free", "old");
+  await world.create();
+  await world.put("s.timer", "waiting", schedule);
+  await world.api("STREAM.PURGE.S", { filter: "s.free" });
+  expect(jsonIn(await world.done("replay S --json"))).toMatchObject({ replayed: 1, skipped: 1 });
+  expect(await bodies(world)).toEqual(["waiting", "old"]);
+});
+
 standalone("a message with the copied headers of a copy is another message", async (world) => {
   await world.addStream("S");
   await world.put("s.a", "job");
