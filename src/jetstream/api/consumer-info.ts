@@ -3,7 +3,7 @@
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
-import { settingsOf } from "../../formats/metadata-settings.ts";
+import { metadataSettings, settingsOf } from "../../formats/metadata-settings.ts";
 import { migrationHeader } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
@@ -27,7 +27,10 @@ import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
  */
 const listedConfigs: WeakMap<ConsumerConfig, object> = new WeakMap();
 
-const consumerSettings = settingsOf("consumer");
+/** `allowMissed` only silences a warning, so it does not ask for more fields. */
+const consumerSettings = settingsOf("consumer").filter(
+  (setting) => setting !== metadataSettings.allowMissed,
+);
 
 /** Which of `passed_messages` and `oldest_unfinished` an info may have. */
 type ExtraFields = "none" | "passed" | "all";

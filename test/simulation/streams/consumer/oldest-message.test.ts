@@ -76,7 +76,7 @@ test("the API adds no field to an ordinary consumer, whose age is in the metrics
   await world.publish("t.b", 1);
   await world.take("c", 1);
   // The wider filter makes the first job a passed one.
-  await world.consumer("c", { filter_subject: "t.*" });
+  await world.consumer("c", { filter_subject: "t.*", metadata: { "midge.allow_missed": "true" } });
   await world.run(20_000);
   for (const subject of ["INFO.T.c", "LIST.T"]) {
     const reply = JSON.stringify(await world.request(0, `$JS.API.CONSUMER.${subject}`));
