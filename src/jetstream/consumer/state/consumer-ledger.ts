@@ -515,7 +515,9 @@ export class ConsumerLedger {
     if (index === -1 && !this.exceeded.delete(sequence)) {
       return;
     }
-    this.orderByKey().backlogged.add(sequence);
+    const order = this.orderByKey();
+    order.backlogged.add(sequence);
+    order.filterChange?.delivered.remove(sequence);
     if (index === -1) {
       this.#left(sequence);
     } else {

@@ -10,6 +10,16 @@ import { SequenceSet } from "../../../base/sequence-set.ts";
  */
 export const maxBackloggedSetBytes: number = 16 * 1024 * 1024;
 
+/** What a fair consumer knew when its filter last changed, unless its stream is a work queue. */
+export interface FilterChange {
+  /** The added subjects were searched from this sequence on. */
+  readonly from: number;
+  /** The last consumer sequence at that time. */
+  readonly deliveredConsumer: number;
+  /** The messages at or after `from` that were delivered under any of the replaced filters. */
+  readonly delivered: SequenceSet;
+}
+
 export class OrderState {
   /**
    * The messages that were passed over because their key was busy, the consumer is fair, or the
@@ -23,6 +33,8 @@ export class OrderState {
   readonly blocked: SequenceSet;
   /** The highest sequence that was ever backlogged. It may be above the highest delivered one. */
   lastBacklogged: number;
+  /** It is not stored, so a wider filter may repeat messages after a recovery. */
+  filterChange: FilterChange | null = null;
   /** Notified when a message stops being pending, blocked or exceeded. */
   listener: { onLeft(sequence: number): void } | null = null;
 
@@ -48,6 +60,7 @@ export class OrderState {
     this.backlogged.clear();
     this.blocked.clear();
     this.lastBacklogged = 0;
+    this.filterChange = null;
   }
 
   /** Forgets the messages above `last`. */

@@ -9,7 +9,7 @@ import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { type ConsumerConfig, feedsCopy, filtersOf } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
-import { maxBackloggedSetBytes } from "../state/order-state.ts";
+import { type FilterChange, maxBackloggedSetBytes } from "../state/order-state.ts";
 import { matchedAlways } from "./acknowledgement-proof.ts";
 import { formerFiltersOf, withoutFormerFilters, withReplacedFilter } from "./former-filters.ts";
 
@@ -89,23 +89,21 @@ export function prepareFilterChange(
 }
 
 /** Returns the stored jobs that `filter` matches and that the consumer's filters have skipped. */
-function* findPassedJobs(
-  { config, ledger, deps, owner }: ConsumerCore,
-  filter: SubjectFilter,
-): Gradual<SequenceSet> {
+function* findPassedJobs(core: ConsumerCore, filter: SubjectFilter): Gradual<SequenceSet> {
+  const { config, ledger, deps, owner } = core;
   const { store } = deps.stream;
   const upTo = ledger.nextInStream - 1;
   const formerFilters = [...formerFiltersOf(config), { upTo, filter: owner.filter }];
   const jobs = new SequenceSet();
   const job = new MessageView();
-  const oldestWaiting = Math.min(ledger.order?.firstFrom(0) ?? upTo + 1, upTo + 1);
-  const start = deps.stream.config.retention === "workqueue" ? 1 : oldestWaiting;
-  for (let from = start, reads = 1; ; reads++) {
+  const change = deps.stream.config.retention === "workqueue" ? null : yield* noteChange(core);
+  for (let from = change?.from ?? 1, reads = 1; ; reads++) {
     const sequence = yield* store.search.seekNext(filter, from, upTo);
     if (sequence > upTo) {
       break;
     }
-    if (store.describe(sequence, job) && !matchedAlways(formerFilters, job)) {
+    const isDelivered = change?.delivered.has(sequence) === true;
+    if (!isDelivered && store.describe(sequence, job) && !matchedAlways(formerFilters, job)) {
       jobs.add(sequence);
     }
     from = sequence + 1;
@@ -117,4 +115,43 @@ function* findPassedJobs(
     }
   }
   return jobs;
+}
+
+/**
+ * Notes where the read-ahead begins, and which of its messages were delivered. A stream that keeps
+ * acknowledged messages cannot distinguish them from skipped ones once the filter excludes both.
+ */
+function* noteChange({ ledger, deps, owner }: ConsumerCore): Gradual<FilterChange> {
+  const { order, deliveredConsumer, deliveredStream } = ledger;
+  const former = order?.filterChange;
+  const delivered = former?.delivered ?? new SequenceSet();
+  // Only a delivery moves the consumer past the waiting messages that a filter has excluded.
+  const from =
+    former?.deliveredConsumer === deliveredConsumer
+      ? former.from
+      : Math.min(order?.firstFrom(0) ?? Number.POSITIVE_INFINITY, deliveredStream + 1);
+  const change = { from, deliveredConsumer, delivered };
+  if (order === null) {
+    return change;
+  }
+  order.filterChange = change;
+  delivered.removeBelow(from);
+  const { search } = deps.stream.store;
+  for (let next = from, reads = 1; ; reads++) {
+    next = order.backlogged.nextAbsent(next);
+    const sequence = yield* search.seekNext(owner.filter, next, deliveredStream);
+    if (sequence > deliveredStream) {
+      return change;
+    }
+    if (!order.backlogged.has(sequence)) {
+      delivered.add(sequence);
+    }
+    next = sequence + 1;
+    if (reads % maxReadsPerStep === 0) {
+      if (delivered.memoryBytes >= maxBackloggedSetBytes) {
+        return change;
+      }
+      yield;
+    }
+  }
 }

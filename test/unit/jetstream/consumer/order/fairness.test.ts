@@ -205,13 +205,50 @@ describe("updates", () => {
     const queue = new Queue({ filterSubject: "s.a" }).publish("babababb");
     expect(queue.work(1)).toBe("a");
     queue.update({ metadata: next, filterSubjects: ["s.a", "s.b"] });
-    expect(queue.status.pending).toBe(5);
-    expect(queue.drain()).toEqual([4, 5, 6, 7, 8]);
+    expect(queue.status.pending).toBe(6);
+    expect(queue.drain()).toEqual([3, 4, 5, 6, 7, 8]);
   });
 
   test("a narrower filter drops the waiting jobs that it excludes", () => {
     const queue = new Queue().publish("aaabbb").update({ metadata: fair, filterSubject: "s.b" });
     expect([queue.status.pending, queue.fetch(9)]).toEqual([3, "bbb"]);
+  });
+
+  test.each([
+    ["aaabbb", [2, 3, 5, 6]],
+    ["bbbaaa", [2, 3, 5, 6]],
+    ["aabbcc", [2, 4, 5, 6]],
+  ])("a filter that is narrowed and widened repeats and skips no job (%s)", (tenants, rest) => {
+    const queue = new Queue().publish(tenants);
+    queue.work(2);
+    for (const filterSubject of ["s.a", "", "s.none", "s.b", "s.a", ""]) {
+      queue.update({ metadata: fair, filterSubject });
+    }
+    expect([queue.status.pending, queue.drain()]).toEqual([4, rest]);
+  });
+
+  test("a job that is acknowledged while the filter excludes it is not repeated", () => {
+    const queue = new Queue().publish("aaaabb");
+    expect(queue.fetch(2)).toBe("ab");
+    queue.update({ metadata: fair, filterSubject: "s.a" }).reply();
+    expect(queue.work(1)).toBe("a");
+    expect(queue.update({ metadata: fair }).drain()).toEqual([3, 4, 6]);
+  });
+
+  test("after a reset, a wider filter gets the jobs that were acknowledged before it", () => {
+    const queue = new Queue().publish("aaab");
+    queue.work(2);
+    queue.update({ metadata: fair, filterSubject: "s.a" }).publish("a");
+    queue.rig.consumer.reset(1n, () => undefined);
+    queue.rig.time.advance(1);
+    expect(queue.update({ metadata: fair }).drain()).toEqual(upTo(5));
+  });
+
+  test("after a crash, a wider filter gets the jobs after the last delivered one", () => {
+    const queue = new Queue().publish("bbbaaa").update({ metadata: fair, filterSubject: "s.a" });
+    queue.rig.time.advance(1000);
+    queue.rig.crash();
+    expect(queue.update({ metadata: fair }).drain()).toEqual(upTo(6));
   });
 
   test("a reset delivers the jobs from its sequence in turns", () => {
