@@ -63,8 +63,8 @@ export class Cursor implements Backlog {
    * The position is beyond the end of the stream, so messages stored before it must not be counted.
    */
   #isAhead = false;
-  /** `StoreIndex.unobservedChanges` at the start of the last count. */
-  #unobservedChanges = 0;
+  /** `StoreIndex.unobservedChanges` at the start of the last count, or Infinity if not running. */
+  #unobservedChanges = Number.POSITIVE_INFINITY;
   /** The last count failed because of a read error and must be repeated. */
   #isUncounted = false;
   /**
@@ -111,6 +111,7 @@ export class Cursor implements Backlog {
    */
   whenCounted(onCounted: (isStopped: boolean) => void): void {
     this.#catchUp();
+    this.#followDamage();
     if (this.isCounting) {
       this.#awaitingCount ??= [];
       this.#awaitingCount.push(onCounted);
@@ -125,6 +126,7 @@ export class Cursor implements Backlog {
    */
   advanceCount(): boolean {
     this.#catchUp();
+    this.#followDamage();
     const counting = this.#counting;
     return counting !== null && this.#stream.guarded(() => counting.advance())() === true;
   }
@@ -134,6 +136,7 @@ export class Cursor implements Backlog {
     this.#cancelScans();
     this.#isUncounted = false;
     this.#isAhead = false;
+    this.#unobservedChanges = Number.POSITIVE_INFINITY;
     this.#notifyCounted(true);
   }
 
@@ -333,6 +336,18 @@ export class Cursor implements Backlog {
   #catchUp(): void {
     const isReached = this.#isAhead && this.#next <= this.#stream.store.state.lastSequence;
     if (isReached || (this.#isUncounted && !this.#hasFailed)) {
+      this.recount();
+    }
+  }
+
+  /**
+   * Recounts if the store has lost messages, which it does not report to listeners. It waits for
+   * the end of a search and for messages that may still be restored.
+   */
+  #followDamage(): void {
+    const { store } = this.#stream;
+    const isIdle = this.#counting === null && this.#seeking === null;
+    if (isIdle && this.#unobservedChanges < store.index.unobservedChanges && !isAwaited(store, 0)) {
       this.recount();
     }
   }

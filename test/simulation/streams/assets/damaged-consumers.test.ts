@@ -1,10 +1,11 @@
-// Tests how an operator brings back a stream that a damaged consumer keeps offline.
+// Tests how an operator brings back a stream that a damaged consumer keeps offline, and what a
+// consumer counts after a message is lost to damage.
 
 import { describe, expect, test } from "bun:test";
 import { utf8Bytes } from "../../../../src/base/text.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { healthOf } from "../support/server-health.ts";
-import { filesOf, overwrite, succeeded } from "../support/stored-files.ts";
+import { createStream, filesOf, overwrite, succeeded } from "../support/stored-files.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 import { createBucket } from "../support/watcher.ts";
 
@@ -115,4 +116,24 @@ describe.each([
       });
     },
   );
+});
+
+test("a consumer stops counting a damaged message that is found after its start", async () => {
+  const cluster = StreamCluster.standalone(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { subjects: ["k.*"] });
+    await createConsumer(cluster, "a");
+    for (const body of ["first", "doomed", "third"]) {
+      await cluster.ask(0, "k.a", body, succeeded);
+    }
+    await cluster.ask(0, "k.b", "x".repeat(100_000), succeeded);
+    await cluster.stop(0);
+    for (const [path, bytes] of filesOf(cluster, 0, /messages\/\d+\.log$/)) {
+      overwrite(cluster, 0, path, bytes.with(Buffer.from(bytes).indexOf("doomed"), 0));
+    }
+    cluster.start(0);
+    await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+    expect(await api(cluster, "STREAM.MSG.GET.S", '{"seq":2}')).toContain('"error"');
+    expect(JSON.parse(await api(cluster, "CONSUMER.INFO.S.a")).num_pending).toBe(2);
+  });
 });
