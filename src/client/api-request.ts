@@ -57,10 +57,42 @@ export async function requestApi(
   parse: typeof parseJsonObject = parseJsonObject,
 ): Promise<ApiReply> {
   const outcome = await client.request(request);
-  if (!outcome.ok) {
-    return refused({ code: null, description: outcome.refusal });
+  return outcome.ok
+    ? replyIn(outcome.value[0]?.payload ?? new Uint8Array(0), parse)
+    : refused({ code: null, description: outcome.refusal });
+}
+
+/**
+ * Like `requestApi`, for a request whose effect can make the server refuse a resent copy. That
+ * refusal can overtake the success, so it counts only when no other copy can still get a response.
+ */
+export async function requestAwaitingCopies(
+  client: Pick<ClientConnection, "request">,
+  request: Request,
+  parse: typeof parseJsonObject,
+): Promise<ApiReply> {
+  if (request.resend === undefined) {
+    return await requestApi(client, request, parse);
   }
-  const parsed = parse(utf8Text(outcome.value[0]?.payload ?? new Uint8Array(0)));
+  const { millis, onResend } = request.resend;
+  const replies: ApiReply[] = [];
+  let copies = 1;
+  const countCopy = (): void => {
+    copies += 1;
+    onResend();
+  };
+  const accepts = (payload: Uint8Array): boolean => {
+    const reply = replyIn(payload, parse);
+    replies.push(reply);
+    return reply.ok || replies.length >= copies;
+  };
+  const resend = { millis, onResend: countCopy };
+  const last = await requestApi(client, { ...request, resend, accepts }, parse);
+  return replies.at(-1) ?? last;
+}
+
+function replyIn(payload: Uint8Array, parse: typeof parseJsonObject): ApiReply {
+  const parsed = parse(utf8Text(payload));
   if (!parsed.ok) {
     return refused({ code: null, description: "the reply is not from JetStream" });
   }

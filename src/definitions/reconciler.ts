@@ -4,7 +4,7 @@
 
 import { required } from "../base/assert.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { type ApiFailure, requestApi } from "../client/api-request.ts";
+import { type ApiFailure, requestApi, requestAwaitingCopies } from "../client/api-request.ts";
 import { type ClientConnection, timeoutError } from "../client/client-connection.ts";
 import { inParallel, maxConcurrentRequests } from "../client/concurrency.ts";
 import { JetStreamClient, type RetryPolicy } from "../client/jetstream-client.ts";
@@ -50,7 +50,11 @@ export class Reconciler {
   constructor(client: Requester, prefix = "$JS.API", isOwnServer = true) {
     this.#client = client;
     this.#jetStream = new JetStreamClient({
-      send: (request) => requestApi(client, request, parseRelayedObject),
+      // nats-server refuses the second copy of an update that seals a stream, for example.
+      send: (request) =>
+        request.subject.startsWith(`${prefix}.STREAM.UPDATE.`)
+          ? requestAwaitingCopies(client, request, parseRelayedObject)
+          : requestApi(client, request, parseRelayedObject),
       prefix,
       timeoutMillis,
       retries: client.retries,

@@ -3,6 +3,8 @@ import { utf8Text } from "../../../src/base/bytes.ts";
 import { accepted, refused } from "../../../src/base/result.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";
 import { timeoutError } from "../../../src/client/client-connection.ts";
+import type { Change } from "../../../src/definitions/comparison.ts";
+import { differencesOf } from "../../../src/definitions/differences.ts";
 import { readDefinitionsFile } from "../../../src/definitions/read-definitions.ts";
 import { Reconciler, type Requester } from "../../../src/definitions/reconciler.ts";
 import { Simulation } from "../../simulation/host/simulation.ts";
@@ -84,6 +86,35 @@ test.each([
       }
       const payload = utf8Bytes(JSON.stringify(responses[request.subject] ?? {}));
       return accepted([{ status: 0, headers: [], payload }]);
+    },
+  });
+  const outcomes = await reconciler.perform(changes, assets, () => undefined);
+  expect(outcomes.flatMap(({ failure }) => failure?.description ?? [])).toEqual(errors);
+});
+
+const refusal = { error: { err_code: 10_052, description: "sealed" } };
+
+test.each([
+  ["succeeds if the other copy does", [refusal, { config: { sealed: true } }], []],
+  ["fails if both copies are refused", [refusal, refusal], ["sealed"]],
+  ["fails with that reason if the other copy is lost", [refusal], ["sealed"]],
+])("a resent update whose first response is a refusal %s", async (_name, responses, errors) => {
+  const ports = memoryPorts({ "d.json": '{ "streams": [{ "name": "S", "sealed": true }] }' });
+  const { assets } = readDefinitionsFile("d.json", ports);
+  const config = { name: "S" };
+  const changes = assets.map((definition): Change => {
+    const differences = differencesOf(definition, config);
+    return { kind: "different", definition, config, differences, isInterrupted: false };
+  });
+  const reconciler = new Reconciler({
+    pause: () => Promise.resolve(),
+    retries: { host: new Simulation(1).machine("10.0.0.1").begin(), onSilence: "resend" },
+    request: async ({ resend, accepts }) => {
+      resend?.onResend();
+      const payload = responses
+        .map((response) => utf8Bytes(JSON.stringify(response)))
+        .find((one) => accepts?.(one) ?? true);
+      return payload ? accepted([{ status: 0, headers: [], payload }]) : refused(timeoutError);
     },
   });
   const outcomes = await reconciler.perform(changes, assets, () => undefined);
