@@ -4,7 +4,7 @@
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { availableParallelism, hostname, totalmem } from "node:os";
 import { basename, resolve } from "node:path";
-import { microsPerSecond } from "../base/time-units.ts";
+import { microsPerSecond, nanosPerMilli } from "../base/time-units.ts";
 import type { ProcessInfo } from "../ports/host.ts";
 import { buildCommit } from "./build-commit.ts";
 import { isAheadOfTime } from "./build-kind.ts";
@@ -127,6 +127,11 @@ export class BunProcess implements ProcessInfo {
 
   cpuSeconds(): number {
     return usedMicros() / microsPerSecond;
+  }
+
+  starvedMillis(): number {
+    const [, waitedNanos = "0"] = kernelText("/proc/thread-self/schedstat").split(" ");
+    return Number(waitedNanos) / nanosPerMilli;
   }
 
   /**

@@ -104,6 +104,11 @@ export interface ProcessInfo {
   /** CPU time used since the process started, summed over all cores. */
   cpuSeconds(): number;
   /**
+   * The total time in which this thread was ready to run, but had no CPU. Absent or 0 if the system
+   * does not report it.
+   */
+  starvedMillis?(): number;
+  /**
    * Records a CPU profile in the pprof format, compressed with gzip. Rejects, for
    * example while another is being recorded. Absent if the runtime has no profiler.
    */

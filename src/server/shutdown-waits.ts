@@ -19,8 +19,8 @@ export const maxInputMillis = 5000;
 export const maxStarvedStopMillis = 20_000;
 
 /**
- * Calls the action after `millis`, not counting the time in which the process was kept from
- * running. That postpones the call until the monotonic time `latestMillis` at most.
+ * Calls the action after `millis`, not counting the time in which the process waited for a CPU.
+ * That postpones the call until the monotonic time `latestMillis` at most.
  */
 export function afterRunning(
   { clock, timers, process }: Host,
@@ -29,20 +29,15 @@ export function afterRunning(
   action: () => void,
 ): Disposable {
   const timer = new Timer();
-  const endMillis = Math.max(clock.monotonicMillis() + millis, latestMillis);
-  const count = (leftMillis: number): void => {
-    const [sinceMillis, usedSeconds] = [clock.monotonicMillis(), process.cpuSeconds()];
-    if (leftMillis <= 0 || sinceMillis >= endMillis) {
+  const starvedMillis = (): number => process.starvedMillis?.() ?? 0;
+  const [dueMillis, starvedBefore] = [clock.monotonicMillis() + millis, starvedMillis()];
+  timer.repeat(timers, pollMillis, () => {
+    const postponedMillis = Math.min(dueMillis + starvedMillis() - starvedBefore, latestMillis);
+    if (clock.monotonicMillis() >= Math.max(dueMillis, postponedMillis)) {
+      timer.stop();
       action();
-      return;
     }
-    timer.start(timers, pollMillis, () => {
-      // A timer is a little late even on an idle machine. Only work explains any further delay.
-      const explainedMillis = 2 * pollMillis + 1000 * (process.cpuSeconds() - usedSeconds);
-      count(leftMillis - Math.min(clock.monotonicMillis() - sinceMillis, explainedMillis));
-    });
-  };
-  count(millis);
+  });
   return { [Symbol.dispose]: () => timer.stop() };
 }
 

@@ -116,35 +116,6 @@ test("an event stream that is not read over TLS gets everything, or is named in 
   );
 });
 
-test("an HTTP request keeps its time to finish while a stopping server is frozen", async () => {
-  await using owned = new AsyncDisposableStack();
-  const site = owned.use(
-    new Site("a", { profile: "plain", isEmbedded: false, hasJetStream: true, config: "" }),
-  );
-  await site.start();
-  const receiver = await openPeer(site, clientPort, "receiver");
-  const caller = await openPeer(site, http, "caller");
-  const unused = await openPeer(site, http, "unused");
-  owned.use(receiver.line).send(receiver.greeting({}));
-  owned.use(unused.line);
-  await receiver.subscribe("data");
-  await unused.subscribe("other");
-  owned.use(caller.line).send(caller.publication("data", "0").slice(0, -1));
-  await receiver.flush();
-  const exited = site.end("SIGTERM");
-  // The end of an event stream shows that the wait for the requests has begun.
-  await site.untilClosed({ logMark: "http:http-gateway" });
-  site.freeze();
-  await Bun.sleep(2500);
-  site.thaw();
-  await receiver.flush();
-  caller.line.send("0");
-  expect(await exited).toBe(0);
-  const expected = [{ receiver, subject: "data", count: 1 }];
-  await untilReceived(expected);
-  expect(faultsOf(expected)).toEqual([]);
-});
-
 const mqtt: Transport = { name: "mqtt", protocol: "MQTT", listener: "mqtt" };
 const [hashed, plain] = [
   { user: "hashed", pass: "secret" },

@@ -79,6 +79,8 @@ async function withSlowLogin(loginMillis: number, config = "") {
 /** Lets the server run for one step in every 100 ms until it has stopped, and returns the time. */
 async function starvedMillisToStop(servers: ConfiguredServers): Promise<number> {
   const machine = servers.simulation.machine(ip(0));
+  let starvedMillis = 0;
+  servers.host(0).process.starvedMillis = (): number => starvedMillis;
   let isStopped = false;
   void servers.at(0).whenStopped.then(() => {
     isStopped = true;
@@ -87,6 +89,7 @@ async function starvedMillisToStop(servers: ConfiguredServers): Promise<number> 
   for (; !isStopped && millis < 60_000; millis += 100) {
     machine.freeze();
     await servers.run(100 - stepMillis);
+    starvedMillis += 100 - stepMillis;
     machine.thaw();
     await servers.run(stepMillis);
   }
@@ -105,16 +108,11 @@ test("a server that gets little CPU time processes the waiting input before it s
 
 test.each([
   ["is idle", 0],
-  ["is busy", 95],
+  ["waits for its disk", 95],
 ])("input that keeps waiting delays a stop by five seconds if the server %s", async (_n, work) => {
   const { servers } = await withSlowLogin(600_000);
-  const { clock, process, timers } = servers.host(0);
-  let usedMillis = 0;
-  process.cpuSeconds = (): number => usedMillis / 1000;
-  using _work = timers.every(100, () => {
-    servers.simulation.time.spend(work);
-    usedMillis += work;
-  });
+  const { clock, timers } = servers.host(0);
+  using _work = timers.every(100, () => servers.simulation.time.spend(work));
   const beganMillis = clock.monotonicMillis();
   const ended = servers
     .at(0)
