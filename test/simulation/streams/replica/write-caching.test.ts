@@ -185,11 +185,14 @@ test("lost messages leave neither their ids nor their removals behind", () =>
     await send("c");
     await cluster.pause(2000);
     delaySyncs(cluster, stalledMillis);
-    // The journals write this one, and the later ones wait for its sync.
-    await send("d");
-    await cluster.pause(50);
+    // A journal has at most twelve writes in flight, so the later messages wait for a sync.
+    const overlapped = Array.from({ length: 12 }, (_, at) => `d${at}`);
+    for (const id of overlapped) {
+      await send(id);
+      await cluster.pause(50);
+    }
     await send("e");
-    expect(await send("f")).toContain('"seq":6');
+    expect(await send("f")).toContain('"seq":17');
     await cluster.pause(1500);
     for (const at of all) {
       cluster.kill(at);
@@ -197,9 +200,9 @@ test("lost messages leave neither their ids nor their removals behind", () =>
     restart(cluster, all);
     await untilHealthy(cluster);
     const kept = await untilReplicasAgree(cluster, "S");
-    // The kills can tear the unfinished write of "d" in all three journals.
-    const [sequence, body] = kept[0]?.body === "c" ? [3, "c"] : [4, "d"];
-    expect(kept).toMatchObject([{ sequence, body }]);
+    // The kills can tear any unfinished write in all three journals.
+    const sequence = kept[0]?.sequence ?? 0;
+    expect(kept.map(({ body }) => body)).toEqual([["c", ...overlapped][sequence - 3] ?? "none"]);
     expect(lossWarnings(cluster)).toEqual([expect.stringContaining(`after sequence ${sequence} `)]);
     await lead(cluster, 0, "S");
     expect(await send("e")).not.toContain("duplicate");
