@@ -24,7 +24,7 @@ export interface Census {
   find(identities: Identities): "original" | "copy" | null;
   /**
    * Whether the subject has a schedule that may be newer than the point. A schedule removes the
-   * earlier messages of its subject, so the point has none that precedes one of its own schedules.
+   * earlier messages of its subject, so a schedule in the point has no saved message before it.
    */
   hasSchedule(subject: string): boolean;
 }
