@@ -112,6 +112,22 @@ test("a backup keeps the passed jobs, also after fairness is turned off", async 
   expect(await finish("SAVED", 3)).toEqual([3, 4, 5]);
 }, 60_000);
 
+test.each(["flooder", "modest", "nobody"])(
+  "after the restore of a filter for %s, a wider one repeats and skips no job",
+  async (tenant) => {
+    const manager = await jetstreamManager(connection);
+    await fill(tenant);
+    expect(await finish(tenant, 2)).toEqual([1, 6]);
+    await manager.consumers.update(tenant, "C", { filter_subject: `${tenant}.${tenant}` });
+    const backup = await backUp(connection, tenant);
+    await manager.streams.delete(tenant);
+    await restore(connection, tenant, backup);
+    const info = await manager.consumers.update(tenant, "C", { filter_subject: `${tenant}.*` });
+    expect([info.num_pending, await finish(tenant, 5)]).toEqual([5, [2, 7, 3, 4, 5]]);
+  },
+  60_000,
+);
+
 // The fixture is a backup of `fill`, after the jobs 1 and 6 were finished.
 test("a stored backup with midge_fair_state is restored exactly", async () => {
   const files = await readFixture("backup-fair-state");

@@ -22,7 +22,11 @@ import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson, consumerConfigKind } from "../consumer/config/consumer-config-json.ts";
 import { keyOrderOf } from "../consumer/config/key-order-config.ts";
 import type { BackedUpPending, ConsumerBackup } from "../consumer/state/consumer-backup.ts";
-import { maxBackloggedSetBytes } from "../consumer/state/order-state.ts";
+import {
+  dumpFilterChange,
+  loadFilterChange,
+  maxLoadedSetBytes,
+} from "../consumer/state/order-state.ts";
 import { BackupError } from "./backup-error.ts";
 import type { FieldReader } from "./field-reader.ts";
 
@@ -41,14 +45,15 @@ export interface ConsumerRecord {
  * nats-server's format has no backlogged messages. A consumer that has any gets an additional
  * `midge_state` or `midge_fair_state` with the exact state. nats-server ignores that, and also
  * `midge_tracked_from`, which only the consumer of a work queue has, and `midge_initial_up_to`,
- * which a `last_per_subject` consumer has until it has delivered its initial messages.
+ * which a `last_per_subject` consumer has until it has delivered its initial messages, and a
+ * fair consumer's `midge_filter_change`.
  */
 export function* consumerRecordParts(
   { config, state }: ConsumerRecord,
   isOfQueue: boolean,
 ): Gradual<readonly Uint8Array[]> {
-  // The set belongs to the consumer, so it is read before the first pause.
-  const { backlogged } = state;
+  // The sets belong to the consumer, so they are read before the first pause.
+  const { backlogged, filterChange } = state;
   const backlogText = backlogged?.size ? backlogged.dump().toBase64() : undefined;
   const standard = withoutBacklogged(state, config);
   const others = goJson({
@@ -56,6 +61,7 @@ export function* consumerRecordParts(
     midge_tracked_from: isOfQueue ? state.trackedFrom : undefined,
     midge_initial_up_to: state.resume,
     midge_held_back: backlogText,
+    midge_filter_change: filterChange && dumpFilterChange(filterChange).toBase64(),
   });
   const parts = [utf8Bytes(others.slice(0, -1))];
   yield* writeState(parts, "state", standard);
@@ -174,6 +180,7 @@ const recordKind = shape("server.SnapshotConsumerState", {
   midge_state: maybe(stateKind),
   midge_fair_state: maybe(stateKind),
   midge_held_back: plainText,
+  midge_filter_change: plainText,
   midge_tracked_from: sequence,
   midge_initial_up_to: sequence,
 });
@@ -191,7 +198,7 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
       throw new BackupError(`consumer "${name}" is missing ${part}`);
     }
   }
-  const { config, midge_held_back: backlogged } = decoded.value;
+  const { config, midge_held_back: backlogged, midge_filter_change: change } = decoded.value;
   const exact = decoded.value.midge_state ?? decoded.value.midge_fair_state;
   const state = exact ?? decoded.value.state;
   const resume =
@@ -211,23 +218,34 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
       redelivered: new Map(state.redelivered),
       trackedFrom: decoded.value.midge_tracked_from || undefined,
       ...(resume > 0 && { resume }),
-      ...(exact === null ? {} : { backlogged: readBacklogged(name, backlogged) }),
+      ...(exact !== null && {
+        backlogged: readBase64(name, "held-back messages", backlogged, (set) =>
+          SequenceSet.load(set, maxLoadedSetBytes),
+        ),
+      }),
+      ...(change !== "" && {
+        filterChange: readBase64(name, "filter change", change, loadFilterChange),
+      }),
     },
   };
 }
 
-function readBacklogged(name: string, base64: string): SequenceSet {
-  let backlogged: SequenceSet | null = null;
+function readBase64<T>(
+  name: string,
+  what: string,
+  base64: string,
+  load: (bytes: Uint8Array) => T | null,
+): T {
+  let loaded: T | null = null;
   try {
-    // A consumer measures its set only at intervals, so the set may be somewhat above the limit.
-    backlogged = SequenceSet.load(Uint8Array.fromBase64(base64), 2 * maxBackloggedSetBytes);
+    loaded = load(Uint8Array.fromBase64(base64));
   } catch {
     // The text is not base64.
   }
-  if (backlogged === null) {
-    throw new BackupError(`failed to decode consumer "${name}" state: invalid held-back messages`);
+  if (loaded === null) {
+    throw new BackupError(`failed to decode consumer "${name}" state: invalid ${what}`);
   }
-  return backlogged;
+  return loaded;
 }
 
 const metaKind = shape("server.FileConsumerInfo", { created: timeNanos });

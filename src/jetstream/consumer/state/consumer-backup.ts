@@ -8,6 +8,7 @@ import type { ConsumerDescription } from "../config/consumer-config-json.ts";
 import { startSequenceOf } from "../cursor.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
 import { type StateClock, snapshotOf } from "./consumer-state.ts";
+import { type FilterChange, filterChangeUpTo } from "./order-state.ts";
 
 export interface BackedUpPending {
   /** The stream sequence. */
@@ -30,6 +31,7 @@ export interface ConsumerBackup {
    * consumer finds them again.
    */
   readonly backlogged?: SequenceSet;
+  readonly filterChange?: FilterChange;
   /** Up to this sequence, only the last message of each subject is delivered. */
   readonly resume?: number;
   /** See `ConsumerLedger.trackedFrom`. If it is absent, tracking begins after the ack floor. */
@@ -59,7 +61,7 @@ export function backupOf(
   lastSequence: number,
   maxListed: number = Number.POSITIVE_INFINITY,
 ): ConsumerBackup {
-  const { pending, exceeded } = ledger;
+  const { pending, exceeded, filterChange } = ledger;
   const waiting: BackedUpPending[] = [];
   const redelivered = new Map<number, number>();
   for (let index = pending.first(); index !== -1; index = pending.after(index)) {
@@ -94,6 +96,7 @@ export function backupOf(
     trackedFrom: ledger.trackedFrom,
     ...(resume > ledger.deliveredStream && { resume }),
     ...(ledger.order === null ? {} : { backlogged: ledger.order.backlogged }),
+    ...(filterChange !== null && { filterChange }),
   };
 }
 
@@ -151,6 +154,10 @@ export function snapshotOfBackup(
     for (const sequence of [...known, ...ledger.exceeded.keys()]) {
       ledger.order?.backlogged.remove(sequence);
     }
+  }
+  if (keyOrder !== null && backup.filterChange !== undefined) {
+    const last = Math.min(ledger.deliveredStream, keyOrder.store.state.lastSequence);
+    ledger.orderByKey().filterChange = filterChangeUpTo(backup.filterChange, last);
   }
   return snapshotOf(ledger, { now: wallMillis, wallMillis }, backup.resume ?? 0);
 }

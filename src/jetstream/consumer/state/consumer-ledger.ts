@@ -6,7 +6,7 @@ import { assert } from "../../../base/assert.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { Pending } from "../ack/pending.ts";
 import { Redelivery } from "../ack/redelivery.ts";
-import { OrderState } from "./order-state.ts";
+import { type FilterChange, OrderState } from "./order-state.ts";
 
 /**
  * The changes to a single message that only a consumer with ordering per key makes. They are named
@@ -433,6 +433,17 @@ export class ConsumerLedger {
   }
 
   // --- ordering per key
+
+  /** The last change of filter, until the consumer has finished all messages that it concerns. */
+  get filterChange(): FilterChange | null {
+    const change = this.order?.filterChange ?? null;
+    const isPassed =
+      change !== null &&
+      change.deliveredConsumer !== this.deliveredConsumer &&
+      change.from <= this.floorStream + 1 &&
+      change.delivered.nextPresent(this.floorStream + 1) < 0;
+    return isPassed ? null : change;
+  }
 
   orderByKey(): OrderState {
     this.order ??= new OrderState();

@@ -9,7 +9,7 @@
 //              in version 2, for ordering per key: last backlogged sequence, set of backlogged
 //                sequences, set of blocked ones
 //              last sequence before `trackedFrom`, which releases before 1.10 omit and ignore
-//              the record of former workers, unless it is empty
+//              the last change of filter, if a fair consumer has one; release 2.0 ignores it
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
@@ -19,7 +19,7 @@ import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { type Pending, stepPending } from "../ack/pending.ts";
 import type { ConsumerLedger } from "./consumer-ledger.ts";
-import { OrderState } from "./order-state.ts";
+import { dumpFilterChange, loadFilterChange, OrderState } from "./order-state.ts";
 
 const snapshotVersion = 1;
 /** The version for a ledger with an `OrderState`. */
@@ -137,7 +137,7 @@ function writeHead(
 }
 
 function writeTail(writer: VarintWriter, ledger: ConsumerLedger): void {
-  const { exceeded, order, trackedFrom } = ledger;
+  const { exceeded, order, trackedFrom, filterChange } = ledger;
   writer.number(exceeded.size);
   for (const [exceededSequence, deliveries] of exceeded) {
     writer.number(exceededSequence);
@@ -150,6 +150,10 @@ function writeTail(writer: VarintWriter, ledger: ConsumerLedger): void {
     }
   }
   writer.number(trackedFrom - 1);
+  if (filterChange !== null) {
+    const bytes = dumpFilterChange(filterChange);
+    writer.range(bytes, 0, bytes.length);
+  }
 }
 
 /**
@@ -299,5 +303,8 @@ export function* readSnapshotInSteps(
   }
   // In every release, a consumer that skips messages moves its ack floor past them.
   ledger.trackedFrom = (reader.isAtEnd ? ledger.floorStream : reader.number()) + 1;
+  if (ledger.order !== null && !reader.isAtEnd) {
+    ledger.order.filterChange = loadFilterChange(reader.range());
+  }
   return reader.isBroken ? null : resume;
 }

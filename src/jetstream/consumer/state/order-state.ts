@@ -3,12 +3,16 @@
 // retention and backups can use it without reading messages.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
+import { VarintReader } from "../../../formats/varint-reader.ts";
+import { VarintWriter } from "../../../formats/varint-writer.ts";
 
 /**
  * The most memory for an ordered or fair consumer's set of backlogged messages, which takes about
  * one bit per sequence that it spans.
  */
 export const maxBackloggedSetBytes: number = 16 * 1024 * 1024;
+/** A consumer measures its sets only at intervals, so a stored one may be above the limit. */
+export const maxLoadedSetBytes: number = 2 * maxBackloggedSetBytes;
 
 /** What a fair consumer knew when its filter last changed, unless its stream is a work queue. */
 export interface FilterChange {
@@ -18,6 +22,24 @@ export interface FilterChange {
   readonly deliveredConsumer: number;
   /** The messages at or after `from` that were delivered under any of the replaced filters. */
   readonly delivered: SequenceSet;
+}
+
+export function dumpFilterChange({ from, deliveredConsumer, delivered }: FilterChange): Uint8Array {
+  const writer = new VarintWriter();
+  writer.number(from - 1);
+  writer.number(deliveredConsumer);
+  const set = delivered.dump();
+  writer.range(set, 0, set.length);
+  return writer.bytes;
+}
+
+/** Returns null if the bytes are malformed. */
+export function loadFilterChange(bytes: Uint8Array): FilterChange | null {
+  const reader = new VarintReader(bytes);
+  const from = reader.number() + 1;
+  const deliveredConsumer = reader.number();
+  const delivered = SequenceSet.load(reader.range(), maxLoadedSetBytes);
+  return delivered === null || reader.isBroken ? null : { from, deliveredConsumer, delivered };
 }
 
 export class OrderState {
@@ -33,7 +55,7 @@ export class OrderState {
   readonly blocked: SequenceSet;
   /** The highest sequence that was ever backlogged. It may be above the highest delivered one. */
   lastBacklogged: number;
-  /** It is not stored, so a wider filter may repeat messages after a recovery. */
+  /** It is not recorded as a change, so whoever sets it must write a snapshot. */
   filterChange: FilterChange | null = null;
   /** Notified when a message stops being pending, blocked or exceeded. */
   listener: { onLeft(sequence: number): void } | null = null;
@@ -65,19 +87,34 @@ export class OrderState {
 
   /** Forgets the messages above `last`. */
   cutTo(last: number): void {
-    // The kept part is copied, because a restored set may have any number of members above the
-    // stream's end.
-    const kept: (readonly [number, number])[] = [];
-    this.backlogged.eachRun(
-      (first, end) => first <= last && kept.push([first, Math.min(end, last)]) > 0,
-    );
+    const kept = partUpTo(this.backlogged, last);
     this.backlogged.clear();
-    for (const [first, end] of kept) {
+    kept.eachRun((first, end) => {
       this.backlogged.addRange(first, end);
-    }
+      return true;
+    });
     this.blocked.removeRange(last + 1, Number.MAX_SAFE_INTEGER);
     this.lastBacklogged = Math.min(this.lastBacklogged, last);
+    this.filterChange &&= filterChangeUpTo(this.filterChange, last);
   }
+}
+
+/** Returns a copy without the messages above `last`, whose sequences will be used again. */
+export function filterChangeUpTo(change: FilterChange, last: number): FilterChange {
+  const delivered = partUpTo(change.delivered, last);
+  return { ...change, from: Math.min(change.from, last + 1), delivered };
+}
+
+/** The part is copied, because a restored set may have any number of members above `last`. */
+function partUpTo(set: SequenceSet, last: number): SequenceSet {
+  const part = new SequenceSet();
+  set.eachRun((first, end) => {
+    if (first <= last) {
+      part.addRange(first, Math.min(end, last));
+    }
+    return end < last;
+  });
+  return part;
 }
 
 function firstIn(set: SequenceSet, from: number): number {

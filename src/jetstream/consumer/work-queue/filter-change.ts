@@ -75,7 +75,7 @@ export function prepareFilterChange(
       conclude(unreadableNow);
     } else if (jobs.memoryBytes >= maxBackloggedSetBytes) {
       conclude("too many jobs wait on the added subjects; create another consumer for them");
-    } else if (ledger.goBackFor(jobs)) {
+    } else if (ledger.goBackFor(jobs) || ledger.filterChange !== null) {
       stateStore.writeSnapshot();
       // The state store logs the reason, which names files.
       stateStore.whenDurable((failure) =>
@@ -122,14 +122,15 @@ function* findPassedJobs(core: ConsumerCore, filter: SubjectFilter): Gradual<Seq
  * acknowledged messages cannot distinguish them from skipped ones once the filter excludes both.
  */
 function* noteChange({ ledger, deps, owner }: ConsumerCore): Gradual<FilterChange> {
-  const { order, deliveredConsumer, deliveredStream } = ledger;
-  const former = order?.filterChange;
+  const { order, deliveredConsumer, deliveredStream, filterChange: former } = ledger;
   const delivered = former?.delivered ?? new SequenceSet();
   // Only a delivery moves the consumer past the waiting messages that a filter has excluded.
+  // Nothing is known about the messages before the former change, even if one has become blocked.
+  const waiting = Math.min(order?.firstFrom(0) ?? Number.POSITIVE_INFINITY, deliveredStream + 1);
   const from =
     former?.deliveredConsumer === deliveredConsumer
       ? former.from
-      : Math.min(order?.firstFrom(0) ?? Number.POSITIVE_INFINITY, deliveredStream + 1);
+      : Math.max(former?.from ?? 1, waiting);
   const change = { from, deliveredConsumer, delivered };
   if (order === null) {
     return change;

@@ -129,6 +129,23 @@ test.each([
 );
 
 test.each([1, 3])(
+  "a filter that is narrowed, and widened after a failure, repeats and skips no job (%d replicas)",
+  async (replicas) => {
+    const jobs = new Jobs(replicas);
+    await jobs.cluster.play(async () => {
+      await jobs.create("aaabbbcc");
+      await jobs.configure();
+      expect(await jobs.work(3)).toBe("abc");
+      for (const filter of ["s.b", "s.*", "s.a", "s.c", "s.*"]) {
+        await jobs.configure({ filter_subject: filter });
+        await jobs.disturb();
+      }
+      expect(await jobs.work(9)).toBe("abcab");
+    });
+  },
+);
+
+test.each([1, 3])(
   "a reset keeps the turns and survives a failure (%d replicas)",
   async (replicas) => {
     const jobs = new Jobs(replicas);

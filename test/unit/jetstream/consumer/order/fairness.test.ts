@@ -9,6 +9,8 @@ import { fairStatusJson } from "../../../../../src/jetstream/consumer/order/fair
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { seeds } from "../../../../support/seeds.ts";
 import { ConsumerRig, type Inbox, type Received, seconds } from "../consumer-rig.ts";
 
 const fair = { "midge.fair.key": "tokens:2" };
@@ -249,6 +251,47 @@ describe("updates", () => {
     queue.rig.time.advance(1000);
     queue.rig.crash();
     expect(queue.update({ metadata: fair }).drain()).toEqual(upTo(6));
+  });
+
+  test("a job that becomes blocked does not make a wider filter repeat earlier ones", () => {
+    const config = {
+      metadata: { ...fair, "midge.order.key": "tokens:2", "midge.order.on_failure": "block" },
+      maxDeliver: 1,
+    };
+    const queue = new Queue(config).publish("ab");
+    queue.fetch(2);
+    queue.rig.ack(queue.held.pop());
+    queue.update({ ...config, filterSubjects: ["s.a", "s.c"] }).reply("-NAK");
+    expect(queue.publish("c").work(1)).toBe("c");
+    expect(queue.update(config).drain()).toEqual([]);
+  });
+
+  test.each(seeds(40))("crashes do not affect what changes of filter deliver (seed %d)", (seed) => {
+    const deliveries = (crashes: boolean): readonly number[] => {
+      const random = new SimulatedRandom(seed);
+      const pick = (): string => "abcd"[random.below(4)] ?? "";
+      const queue = new Queue();
+      const done: number[] = [];
+      for (let step = 0; step < 12; step++) {
+        queue.publish(Array.from({ length: random.below(8) }, pick).join(""));
+        const filterSubjects = [...new Set([pick(), pick(), pick()])].map((one) => `s.${one}`);
+        // An update derives the turns anew, as a recovery does.
+        queue.update({ metadata: { "midge.fair.key": "tokens:1" }, filterSubjects });
+        queue.update({ metadata: fair, filterSubjects });
+        if (random.below(2) === 0) {
+          queue.fetch(1 + random.below(4));
+          done.push(...queue.reply());
+        }
+        queue.rig.time.advance(1000);
+        if (crashes) {
+          queue.rig.crash();
+        }
+      }
+      return [...done, ...queue.update({ metadata: fair }).drain()];
+    };
+    const undisturbed = deliveries(false);
+    expect(new Set(undisturbed).size).toBe(undisturbed.length);
+    expect(deliveries(true)).toEqual(undisturbed);
   });
 
   test("a reset delivers the jobs from its sequence in turns", () => {
