@@ -77,7 +77,9 @@ export class PassedJobs implements CursorOrder {
     }
     cursor.order = null;
     const first = ledger.pending.first();
-    if (first === -1 || ledger.pending.sequence(first) > this.#unorderedUpTo) {
+    const isInOrder = first === -1 || ledger.pending.sequence(first) > this.#unorderedUpTo;
+    // A wider filter needs the last change to find the waiting jobs that this filter excludes.
+    if (isInOrder && ledger.filterChange === null) {
       ledger.endBacklog();
       stateStore.writeSnapshot();
     }

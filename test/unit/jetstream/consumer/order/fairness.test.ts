@@ -253,6 +253,20 @@ describe("updates", () => {
     expect(queue.update({ metadata: fair }).drain()).toEqual(upTo(6));
   });
 
+  test.each([
+    [fair, fair],
+    [fair, null],
+    [null, null],
+  ])("turning fairness off keeps the jobs that a filter excludes (%o, %o)", (before, after) => {
+    const queue = new Queue().publish("aaabbb");
+    queue.work(2);
+    queue.update({ metadata: before, filterSubject: "s.c" });
+    queue.update({ metadata: null, filterSubject: "s.c" }).rig.time.advance(1000);
+    queue.rig.crash();
+    expect(queue.update({ metadata: after }).drain()).toEqual([2, 3, 5, 6]);
+    expect(queue.update({ metadata: null }).status.passed).toBeFalsy();
+  });
+
   test("a job that becomes blocked does not make a wider filter repeat earlier ones", () => {
     const config = {
       metadata: { ...fair, "midge.order.key": "tokens:2", "midge.order.on_failure": "block" },
