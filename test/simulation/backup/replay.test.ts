@@ -328,6 +328,7 @@ const refusals: readonly [text: string, config: object, name?: string][] = [
 
 standalone("it refuses unsuitable streams before any change", async (world) => {
   await world.addStream("S", { allow_msg_ttl: true });
+  await world.addStream("OTHER");
   await fill(world, 2);
   await world.put("s.a", "last", "Nats-TTL: 1h");
   await world.create();
