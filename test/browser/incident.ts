@@ -90,7 +90,9 @@ async function checkBlockedKeys({ checks, page, connection }: Scene): Promise<vo
   for await (const message of await consumer.fetch({ max_messages: keys })) {
     message.nak();
   }
-  await consumer.next({ expires: 1000 });
+  // `next` would ask for heartbeats every half second, which a busy machine misses.
+  const pull = JSON.stringify({ expires: 1e9 });
+  await connection.request("$JS.API.CONSUMER.MSG.NEXT.PAY.keyed", pull, { timeout: waitMillis });
   await goTo(page, `${streamPage}/keyed`);
   const panel = panelOf(page, "Blocked keys");
   await panel.getByText(`${keys} blocked`).waitFor();
