@@ -1,5 +1,5 @@
-// This file defines the rows for fair consumers and retry settings. nats-server and earlier
-// releases ignore the metadata, so they measure a plain consumer.
+// This file defines the rows for fair consumers and retry settings. nats-server ignores the
+// metadata, so it measures a plain consumer.
 
 package main
 
@@ -22,6 +22,14 @@ func fetchEach(c jetstream.Consumer, deliveries int, handle func(jetstream.Msg))
 	}
 }
 
+// skipWithoutJobSettings skips the row on a Midge that ignores the metadata. Its plain consumer
+// does less work, which would look like a regression.
+func (r *rig) skipWithoutJobSettings() {
+	if r.midgeMajor() > 0 {
+		r.needs(3)
+	}
+}
+
 // fairByTenant makes the second token of the subject the key of a fair consumer.
 func fairByTenant() map[string]string { return map[string]string{"midge.fair.key": "tokens:2"} }
 
@@ -34,6 +42,7 @@ func retrySettings() map[string]string {
 // acknowledgement until it has received inFlight further jobs.
 func fairJobs(jobs, keys, inFlight int) func(*rig) step {
 	return func(r *rig) step {
+		r.skipWithoutJobSettings()
 		s := r.stream(config{}, 0)
 		r.fill(jobs, 128, func(i int) string { return fmt.Sprint("s.", i*keys/jobs) })
 		return func(int) {
@@ -57,6 +66,7 @@ func fairJobs(jobs, keys, inFlight int) func(*rig) step {
 // retriedJobs's operation is a job that succeeds at its second attempt, which is not its last.
 func retriedJobs(jobs int) func(*rig) step {
 	return func(r *rig) step {
+		r.skipWithoutJobSettings()
 		c := must(r.stream(config{}, r.total*jobs).CreateConsumer(ctx, consumer{Durable: "c", BackOff: []time.Duration{200 * time.Millisecond, time.Hour}, MaxDeliver: 3, MaxAckPending: jobs, Metadata: retrySettings()}))
 		return func(int) {
 			for left := jobs; left > 0; {
@@ -76,6 +86,7 @@ func retriedJobs(jobs int) func(*rig) step {
 // cappedJobs limits each key to two jobs in flight, so most keys wait for an acknowledgement.
 func cappedJobs(jobs, keys int) func(*rig) step {
 	return func(r *rig) step {
+		r.skipWithoutJobSettings()
 		s := r.stream(config{}, 0)
 		r.fill(jobs, 128, func(i int) string { return fmt.Sprint("s.", i*keys/jobs) })
 		metadata := fairByTenant()

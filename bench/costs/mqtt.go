@@ -294,6 +294,7 @@ func mqttMessageRows(add addMQTT, times int) {
 	})
 	// The size is the number of devices, each of which is a key. An operation is a finished job.
 	add("to-fair-queue", 40, 20, 1, func(b *broker) step {
+		b.skipWithoutJobSettings()
 		s, sensor := b.stream(config{Retention: jetstream.WorkQueuePolicy}, 0), b.connect("sensor")
 		done := work(s, consumer{Durable: "c", Metadata: fairByTenant()}, make(chan bool, 20))
 		return func(i int) {
