@@ -5,6 +5,8 @@
 import { equalBytes } from "../../base/bytes.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { LogDeps } from "../log/log-deps.ts";
+import { recordOverhead } from "../log/record.ts";
+import { isTorn } from "../log/torn.ts";
 import type { Segment } from "./segment.ts";
 import { decodeHeader, headerBytes } from "./segment-header.ts";
 
@@ -40,7 +42,7 @@ export class SegmentCheck {
     if (offset === 0) {
       return this.#isHeaderSound(this.#read(file, 0, headerBytes)) ? headerBytes : "damaged";
     }
-    const next = this.#checkRecords(file, salt, offset, Math.min(end, size));
+    const next = this.#checkRecords(file, salt, offset, Math.min(end, size), offset >= segment.end);
     return next === offset && offset < segment.end ? "damaged" : next;
   }
 
@@ -50,14 +52,27 @@ export class SegmentCheck {
     return areCopiesEqual && decodeHeader(bytes, this.#deps.checksum) !== null;
   }
 
-  #checkRecords(file: DiskFile, salt: bigint, offset: number, end: number): number | "damaged" {
+  #checkRecords(
+    file: DiskFile,
+    salt: bigint,
+    offset: number,
+    end: number,
+    isPastRecords: boolean,
+  ): number | "damaged" {
     const left = Math.max(0, end - offset);
     let bytes = this.#read(file, offset, Math.min(left, this.#pieceBytes));
     const length = bytes.length < 4 ? 0 : viewOf(bytes).getUint32(0, true);
     if (length > bytes.length && length <= left) {
       bytes = this.#read(file, offset, length);
     }
-    const good = this.#deps.checksum.check(bytes, viewOf(bytes), 0, bytes.length, salt);
+    const { checksum } = this.#deps;
+    const good = checksum.check(bytes, viewOf(bytes), 0, bytes.length, salt);
+    const isWhole = (): boolean => checksum.isSoundButLength(bytes, salt, recordOverhead);
+    const piece = { from: 0, to: bytes.length };
+    // The heads and the footer are never synced, and readers do without them.
+    if (good === 0 && isPastRecords && isTorn(bytes, piece, offset, recordOverhead, isWhole)) {
+      return offset;
+    }
     // A record that crosses the end of the piece is checked with the next piece. Zeros are
     // preallocated space, not records.
     return good > 0 || bytes.every((byte) => byte === 0) ? offset + good : "damaged";

@@ -5,6 +5,7 @@ import { expect, spyOn, test } from "bun:test";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
+import type { DiskFile } from "../../../src/ports/disk.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -214,3 +215,34 @@ test("a batch that a replica has closed but not written during a pass is no dama
   await stage.time.run(1000);
   expect(store.integrity?.counts.damagedSegments).toBe(0);
 });
+
+test.each([false, true])(
+  "heads and footers that a power failure has torn are no damage (encrypted: %p)",
+  async (isSealed) => {
+    const sector = 512;
+    const large = { minBytes: 400_000, maxBytes: 400_000, minMillis: 0 };
+    const tears: readonly ((file: DiskFile, boundary: number) => void)[] = [
+      (file, boundary) => file.truncate(boundary),
+      (file, boundary) => file.write(new Uint8Array(sector), 0, sector, boundary - sector),
+    ];
+    for (const tear of tears) {
+      for (const sectorsBack of [0, 1, 4]) {
+        const stage = new Stage({ isSealed, segmentLimits: large });
+        for (let sequence = 1; sequence <= 1500; sequence++) {
+          stage.store.append(runOfOne(messageOf(sequence, 600)));
+          await stage.time.until(() => stage.store.durable === stage.store.written);
+        }
+        await stage.restart(() => {
+          const path = stage.segments[1] ?? "";
+          using file = stage.disk.openFile(path, "update");
+          tear(file, (Math.floor((file.size() - 1) / sector) - sectorsBack) * sector);
+        });
+        await stage.time.run(5000);
+        expect(stage.stores.status.scrub).toMatchObject({ passes: 1, damagedSegments: 0 });
+        const view = new MessageView();
+        const sequences = Array.from({ length: 1500 }, (_, at) => at + 1);
+        expect(sequences.filter((sequence) => !stage.store.read(sequence, view))).toEqual([]);
+      }
+    }
+  },
+);
