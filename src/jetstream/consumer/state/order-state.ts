@@ -55,7 +55,7 @@ export class OrderState {
   readonly blocked: SequenceSet;
   /** The highest sequence that was ever backlogged. It may be above the highest delivered one. */
   lastBacklogged: number;
-  /** It is not recorded as a change, so whoever sets it must write a snapshot. */
+  /** Only snapshots store it, so write one after setting it. */
   filterChange: FilterChange | null = null;
   /** Notified when a message stops being pending, blocked or exceeded. */
   listener: { onLeft(sequence: number): void } | null = null;
